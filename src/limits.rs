@@ -15,6 +15,7 @@ mod metrics;
 mod peer;
 mod repair;
 mod requests;
+mod sites;
 mod steps;
 mod threads;
 mod watches;
@@ -30,6 +31,7 @@ pub use metrics::*;
 pub use peer::*;
 pub use repair::*;
 pub use requests::*;
+pub use sites::*;
 pub use steps::*;
 pub use threads::*;
 pub use watches::*;
@@ -449,6 +451,9 @@ pub const RESCUE_MINUTES: u64 = 60;
 
 /// Longest line on the rescue socket, bytes.
 pub const RESCUE_LINE: u64 = 512;
+
+/// Longest answer of the rescue socket to a command, bytes: a promotion's report has a line for each member.
+pub const RESCUE_ANSWER: u64 = 256 << 10;
 
 /// Most connections that the rescue socket tells about; the others are counted.
 pub const SESSIONS_TOLD: usize = 20_000;

@@ -30,6 +30,7 @@ pub mod init;
 pub mod logging;
 pub mod point_in_time;
 pub mod progress;
+pub mod promote;
 pub mod purge;
 #[cfg(test)]
 mod released;
@@ -83,6 +84,7 @@ enum Command {
     #[command(hide = true)]
     Generate(generate::GenerateArgs),
     Init(init::InitArgs),
+    Promote(promote::PromoteArgs),
     /// Remove old snapshots and logs: [dataLogDir] snapDir -n count, as zkCleanup.sh
     Purge(Raw),
     Rescue(rescue::RescueArgs),
@@ -112,6 +114,7 @@ impl Command {
             Command::Fsck(args) => fsck::run(args),
             Command::Generate(args) => generate::run(args, CommandLine::command()),
             Command::Init(args) => init::run(args),
+            Command::Promote(args) => promote::run(args),
             Command::Purge(raw) => purge::run(&raw.words),
             Command::Rescue(args) => rescue::run(args),
             Command::Restore(args) => restore::run(args),

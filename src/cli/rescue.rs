@@ -13,7 +13,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::config::EXIT_BAD_CONFIG;
-use crate::limits::{RESCUE_LINE, RESCUE_PATIENCE_MS};
+use crate::limits::{RESCUE_ANSWER, RESCUE_PATIENCE_MS};
 
 /// Give one session super rights for some minutes (root only, on the server's machine)
 ///
@@ -38,38 +38,37 @@ pub fn run(args: &RescueArgs) -> i32 {
         eprintln!("oxkeeper rescue: a session is a number such as 0x100000a1b2c0000");
         return EXIT_BAD_CONFIG;
     }
-    match ask(&args.socket, &format!("super {} {}\n", args.session, args.minutes)) {
-        Ok(answer) => match answer.trim_end().split_once(' ') {
-            Some(("ok", text)) => {
-                println!("{text}");
-                0
-            }
-            Some((_, why)) => {
-                eprintln!("oxkeeper rescue: refused: {why}");
-                1
-            }
-            None => {
-                eprintln!("oxkeeper rescue: the server did not answer");
-                1
-            }
-        },
-        Err(e) => {
-            let socket = args.socket.display();
-            eprintln!(
-                "oxkeeper rescue: {socket}: {e}: be root, on the server's machine, and give the rescue.socket of its zoo.cfg by --socket"
-            );
-            EXIT_BAD_CONFIG
-        }
-    }
+    print(ask("rescue", &args.socket, &format!("super {} {}", args.session, args.minutes)))
 }
 
-pub(super) fn ask(socket: &Path, request: &str) -> io::Result<String> {
+/// Prints the text of an answer; returns the exit code.
+pub(super) fn print(answer: Result<String, i32>) -> i32 {
+    answer.inspect(|text| println!("{text}")).err().unwrap_or(0)
+}
+
+/// Sends one line to the rescue socket and returns the server's text. A failure is printed in the name of `command`, and
+/// its exit code is returned.
+pub(super) fn ask(command: &str, socket: &Path, request: &str) -> Result<String, i32> {
+    let answer = exchange(socket, request).map_err(|e| {
+        let cure = "be root, on the server's machine, and give the rescue.socket of its zoo.cfg by --socket";
+        eprintln!("oxkeeper {command}: {}: {e}: {cure}", socket.display());
+        EXIT_BAD_CONFIG
+    })?;
+    match answer.trim_end().split_once(' ') {
+        Some(("ok", text)) => return Ok(text.to_owned()),
+        Some((_, why)) => eprintln!("oxkeeper {command}: refused: {why}"),
+        None => eprintln!("oxkeeper {command}: the server did not answer"),
+    }
+    Err(1)
+}
+
+fn exchange(socket: &Path, request: &str) -> io::Result<String> {
     let mut stream = UnixStream::connect(socket)?;
     let patience = Some(Duration::from_millis(2 * RESCUE_PATIENCE_MS));
     stream.set_read_timeout(patience)?;
     stream.set_write_timeout(patience)?;
-    stream.write_all(request.as_bytes())?;
+    stream.write_all(format!("{request}\n").as_bytes())?;
     let mut answer = String::new();
-    stream.take(RESCUE_LINE).read_to_string(&mut answer)?;
+    stream.take(RESCUE_ANSWER).read_to_string(&mut answer)?;
     Ok(answer)
 }

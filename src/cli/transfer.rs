@@ -9,8 +9,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::rescue::ask;
-use crate::config::EXIT_BAD_CONFIG;
+use super::rescue::{ask, print};
 
 /// Hand the leadership over to another member (root only, on the leader's machine)
 ///
@@ -29,27 +28,5 @@ pub struct TransferArgs {
 /// Runs `oxkeeper transfer`; returns the exit code.
 pub fn run(args: &TransferArgs) -> i32 {
     let to = args.to.map(|id| format!(" {id}")).unwrap_or_default();
-    match ask(&args.socket, &format!("transfer{to}\n")) {
-        Ok(answer) => match answer.trim_end().split_once(' ') {
-            Some(("ok", text)) => {
-                println!("{text}");
-                0
-            }
-            Some((_, why)) => {
-                eprintln!("oxkeeper transfer: refused: {why}");
-                1
-            }
-            None => {
-                eprintln!("oxkeeper transfer: the server did not answer");
-                1
-            }
-        },
-        Err(e) => {
-            let socket = args.socket.display();
-            eprintln!(
-                "oxkeeper transfer: {socket}: {e}: be root, on the leader's machine, and give the rescue.socket of its zoo.cfg by --socket"
-            );
-            EXIT_BAD_CONFIG
-        }
-    }
+    print(ask("transfer", &args.socket, &format!("transfer{to}")))
 }

@@ -14,7 +14,7 @@ use super::keys::{Key, Kind, Status};
 use super::values::{Checked, Value, check};
 
 /// Keys of Oxkeeper alone, or what they begin with: whoever writes one means it, so a wrong value stops the start.
-const OWN: [&str; 23] = [
+const OWN: [&str; 24] = [
     "acl.compare.shortName",
     "admin.auth.",
     "audit.file",
@@ -30,6 +30,7 @@ const OWN: [&str; 23] = [
     "process.coreDumps",
     "quorum.auth.allowedPrincipals",
     "rescue.socket",
+    "secondSite.",
     "secrets.",
     "selfRepair",
     "sessionsWithoutLogin.",

@@ -20,6 +20,7 @@ pub mod properties;
 pub mod quorum;
 pub mod report;
 mod rules;
+mod second_site;
 pub mod secret;
 mod secret_files;
 pub mod settings;

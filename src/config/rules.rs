@@ -23,6 +23,7 @@ pub fn check_all(given: &ParsedValues, settings: &mut Settings, findings: &mut F
     check_words(given, findings);
     check_members(given, settings, findings);
     super::fair_share::check(given, findings);
+    super::second_site::check(given, &settings.quorum, findings);
     check_own_line(given, settings, findings);
     super::tls_rules::check(given, settings, findings);
     if settings.client.client_port.is_none() && settings.client.secure_client_port.is_none() {

@@ -258,6 +258,9 @@ impl<D: Disk> MemberWorker<D> {
                 self.worker.storage_mut().adopted()?;
                 Ok(DiskDone::Current(adopted))
             }
+            DiskOp::Preserve(generation) => {
+                self.worker.storage().preserve(generation).map(DiskDone::Preserved)
+            }
             DiskOp::Truncate(to) => self.truncate(to),
             DiskOp::Install { link } => self.install(link),
             DiskOp::Keep(ref evidence) => Ok(DiskDone::Kept(

@@ -8,12 +8,14 @@
 pub mod auth_packet;
 pub mod codec;
 mod error;
+mod heartbeat;
 mod initial;
 mod notification;
 mod packet;
 pub mod payload;
 
 pub use error::BadPacket;
+pub use heartbeat::{Heartbeat, Lag, Position};
 pub use initial::{ElectionAddress, Initial, InitialDecoded, InitialProtocol};
 pub use notification::{Notification, PeerState};
 pub use packet::{Activation, Forwarded, LearnerInfo, Packet, PacketKind, Revalidation, Touch};

@@ -9,7 +9,7 @@
 use super::digest_state::Divergence;
 use super::input::{Recovered, StorageState};
 use crate::disk::Durable;
-use crate::types::{LinkId, Zxid};
+use crate::types::{Generation, LinkId, Zxid};
 use crate::zab::{LogView, Proposal};
 use std::path::PathBuf;
 
@@ -22,6 +22,8 @@ pub enum DiskOp {
     Accepted(u32),
     /// Adopt the history of this epoch (`currentEpoch`): everything handed over before belongs to it.
     Current(u32),
+    /// Copy the history aside, because a leader of this generation is about to cut or replace it.
+    Preserve(Generation),
     /// Take back every transaction behind this zxid, and read the database anew.
     Truncate(Zxid),
     /// Put the snapshot that this link brought in place of everything there is.
@@ -85,6 +87,8 @@ pub enum DiskDone {
     },
     /// To [`DiskOp::Keep`]: where the evidence is, or why it could not be kept.
     Kept(Result<PathBuf, String>),
+    /// To [`DiskOp::Preserve`]: where the copy is.
+    Preserved(PathBuf),
     /// To [`DiskOp::Settle`].
     Settled {
         /// The end of the log: nothing is under way behind it.

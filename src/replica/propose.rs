@@ -161,9 +161,14 @@ impl Node {
             }
             return;
         };
-        let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: now.wall_ms, kind: kind::ERROR };
-        let record = Record { header, txn: Txn::Error { err: Code::Ok.number() }, digest: None };
-        self.propose(record, Source::Confirms(whose), None, now);
+        self.propose(empty(zxid, now), Source::Confirms(whose), None, now);
+    }
+
+    /// A transaction that only takes a zxid.
+    pub(super) fn propose_empty(&mut self, now: Now) {
+        if let Some(zxid) = self.next_zxid() {
+            self.propose(empty(zxid, now), Source::Own, None, now);
+        }
     }
 
     pub(super) fn with_admission<R>(
@@ -245,6 +250,11 @@ impl Node {
             self.advance(now);
         }
     }
+}
+
+fn empty(zxid: Zxid, now: Now) -> Record {
+    let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: now.wall_ms, kind: kind::ERROR };
+    Record { header, txn: Txn::Error { err: Code::Ok.number() }, digest: None }
 }
 
 /// Does only this server know the session?

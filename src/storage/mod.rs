@@ -16,6 +16,7 @@ pub mod install;
 pub mod log;
 pub mod mark;
 pub mod names;
+mod preserve;
 pub mod purge;
 pub mod recover;
 pub mod set_aside;

@@ -16,9 +16,9 @@ use super::names::{self, Dirs};
 use super::recover::{Examined, Loader, Rules, examine_and_index};
 use super::snapshot::SnapshotWriter;
 use super::space::{Health, Space};
-use super::{install, purge, set_aside, truncate};
+use super::{install, preserve, purge, set_aside, truncate};
 use crate::disk::{Disk, Durable, Synced};
-use crate::types::Zxid;
+use crate::types::{Generation, Zxid};
 use std::path::PathBuf;
 
 /// The storage of a server, behind [`super::recover::recover`].
@@ -144,6 +144,11 @@ impl<D: Disk> Storage<D> {
         let path = self.dirs.own().join(name);
         let kept = self.disk.replace(&path, text.as_bytes());
         kept.map(|_| path.clone()).map_err(|e| StorageError::io("cannot write", &path, &e))
+    }
+
+    /// Copies the history aside, once for each generation; returns where it is.
+    pub fn preserve(&self, generation: Generation) -> Result<PathBuf> {
+        preserve::preserve(&self.disk, &self.dirs, generation).map_err(StorageError::final_even_if_full)
     }
 
     /// The error that latched, if one did.

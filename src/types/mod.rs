@@ -8,7 +8,8 @@
 pub mod acl;
 pub mod decision;
 pub mod der;
-pub mod ids;
+pub mod generation;
+mod ids;
 pub(crate) mod invariant;
 pub mod java;
 pub mod mode;
@@ -24,6 +25,7 @@ pub mod version;
 pub mod zxid;
 
 pub use acl::{Acl, Id, perms};
+pub use generation::Generation;
 pub use ids::{ConnId, LinkId, ServerId, SessionId};
 pub(crate) use invariant::invariant;
 pub use mode::{CreateMode, Owner};

@@ -57,6 +57,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("diff-starts-late", "a DIFF leaves its first transaction out (ZOOKEEPER-2846)"),
     ("epoch-at-uptodate", "NEWLEADER is acknowledged without writing currentEpoch (ZOOKEEPER-1282)"),
     ("memory-kept", "the tree is not taken to the log's end between two roles (ZOOKEEPER-2845)"),
+    ("old-site-wins", "a site that starts again elects a leader before it has heard the other site"),
+    ("switch-loses-writes", "a planned switch does not wait until the standby site has every write"),
     ("log-runs-on", "a member looks before its log is settled (ZOOKEEPER-4712)"),
     ("applied-at-proposal", "a follower applies a proposal before its commit (ZOOKEEPER-2247)"),
     ("broken-disk-receives", "a disk that fails while a snapshot comes is asked again by every leader"),

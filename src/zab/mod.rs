@@ -18,6 +18,7 @@ pub mod membership;
 mod peers;
 mod proposal;
 pub mod quorum;
+pub mod sites;
 mod types;
 mod window;
 

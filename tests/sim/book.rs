@@ -58,6 +58,8 @@ pub struct Page {
     pub group: i64,
     /// Does it serve reads where nobody leads?
     pub reads: bool,
+    /// Its site was lost and replaced: it must not serve an epoch below this one.
+    pub least_epoch: u32,
 }
 
 impl Page {
@@ -84,6 +86,7 @@ impl Page {
             doubtful: None,
             group: 0,
             reads: false,
+            least_epoch: 0,
         }
     }
 

@@ -36,6 +36,7 @@ mod runs;
 #[cfg(feature = "mutants")]
 mod scenarios;
 mod self_repair;
+mod sites;
 mod standalone;
 #[path = "../support/mod.rs"]
 mod support;

@@ -27,6 +27,10 @@ pub struct Summary {
     pub choices: u64,
     /// Reconfigurations that were committed.
     pub reconfigurations: u64,
+    /// Sites that took over.
+    pub promotions: u64,
+    /// Delivered transactions that were lost with a site.
+    pub lost_with_sites: u64,
     /// Sessions that expired.
     pub expired: u64,
     /// Bits of files that flipped.
@@ -60,6 +64,8 @@ impl Summary {
         self.images += o.images;
         self.choices += o.choices;
         self.reconfigurations += o.reconfigurations;
+        self.promotions += o.promotions;
+        self.lost_with_sites += o.lost_with_sites;
         self.expired += o.expired;
         self.flips += o.flips;
         self.repaired += o.repaired;

@@ -19,6 +19,8 @@ pub struct Shape {
     pub voters: usize,
     /// Members that observe.
     pub observers: usize,
+    /// Are the observers a second site?
+    pub second_site: bool,
     /// Do reconfigurations happen?
     pub reconfigures: bool,
     /// Clients.
@@ -70,6 +72,7 @@ impl Shape {
         Shape {
             voters,
             observers,
+            second_site: false,
             reconfigures: rng.below(4) == 0,
             clients,
             depth: [1, 1, 4][rng.below(3) as usize],

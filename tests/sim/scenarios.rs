@@ -8,6 +8,7 @@
 
 use crate::heap::{MS, SECOND};
 use crate::plan::Plan;
+use crate::sites::two_sites;
 
 /// Seeds that a scenario may take at most.
 pub const SEEDS: u64 = 400;
@@ -333,6 +334,9 @@ pub const ALL: &[Scenario] = &[
     .shaped(crowds),
     row("a session with many ephemerals ends in one step", "large-session-ends-at-once", &["I15"], 0)
         .shaped(large_session),
+    row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
+    row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 0)
+        .shaped(two_sites),
     row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 36),
     row(
         "ZOOKEEPER-1863: a read overtakes a write of its session on a follower",

@@ -52,6 +52,8 @@ table! {
     Area::Observers => {
         "peerType" "" word(&["participant", "observer"]), "participant" "" WORKS, "Role of this server; the role in its server line wins.";
         "observerMasterPort" "" int(i32::MIN as i64, 65_535), "0" "port" WORKS, "Port on which followers serve observers in the leader's place, the same at every server; 0 is off.";
+        "secondSite.servers" "zookeeper.secondSite.servers" LIST, "" "" WORKS, "Oxkeeper's own: numbers of the observers that `oxkeeper promote` makes the voters, the same at every server; see second-site.md.";
+        "secondSite.bandwidth" "zookeeper.secondSite.bandwidth" from(0), "0" "Mbit/s" WORKS, "Oxkeeper's own: what the leader sends to all members of the standby site together; 0 is no limit.";
         "syncEnabled" "zookeeper.observer.syncEnabled" BOOL, "true" "" none("an observer always writes what it learns: it need not learn it again"), "Observers write a log and snapshots.";
         "follower.skipLearnerRequestToNextProcessor" "zookeeper.follower.skipLearnerRequestToNextProcessor" BOOL, "false" "" none("requests of observers do not pass the follower's reads"), "Keep requests of observers out of a stage of Java's follower.";
         "observer.reconnectDelayMs" "zookeeper.observer.reconnectDelayMs" long(0), "0" "ms" WORKS, "Longest random pause of an observer before it connects; with observerMasterPort only when every follower was tried.";

@@ -4,6 +4,7 @@
 //!
 //! * Defaults of limits that depend on others are resolved.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::super::parsed_values::ParsedValues;
@@ -77,6 +78,10 @@ pub struct Quorum {
     pub follower_nodelay: bool,
     /// `observerMasterPort`; `None` is off.
     pub observer_master_port: Option<u16>,
+    /// `secondSite.servers`; empty without a second site.
+    pub second_site: BTreeSet<u64>,
+    /// `secondSite.bandwidth`, bytes a second; `None` is no limit.
+    pub site_bandwidth: Option<u64>,
     /// `syncEnabled`: observers write log and snapshots.
     pub sync_enabled: bool,
     /// `observer.reconnectDelayMs`.
@@ -163,6 +168,8 @@ impl Quorum {
             leader_nodelay: given.flag("leader.nodelay"),
             follower_nodelay: given.flag("follower.nodelay"),
             observer_master_port: given.port("observerMasterPort").filter(|&port| port > 0),
+            second_site: given.list("secondSite.servers").iter().filter_map(|id| id.parse().ok()).collect(),
+            site_bandwidth: given.limit("secondSite.bandwidth").map(|mbit| u64::from(mbit) * 1_000_000 / 8),
             sync_enabled: given.flag("syncEnabled"),
             observer_reconnect_delay_ms: given.long("observer.reconnectDelayMs"),
             observer_election_delay_ms: given.long("observer.election.DelayMs"),

@@ -31,15 +31,16 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
 use super::peering::listen::PeerAddress;
 use super::peering::{PeerAcceptor, PeerAuth};
 use crate::config::quorum::{Ensemble, Member};
+use crate::jute::Writer;
 use crate::limits::ELECTION_THREADS;
-use crate::peer::{Notification, PeerState};
+use crate::peer::{Heartbeat, Notification, PeerState};
 use crate::types::ServerId;
 
 use address_book::AddressBook;
@@ -56,6 +57,13 @@ pub enum ElectionEvent {
         from: ServerId,
         /// What it says.
         note: Notification,
+    },
+    /// A heartbeat.
+    Heartbeat {
+        /// Of whom.
+        from: ServerId,
+        /// What it says.
+        heartbeat: Heartbeat,
     },
     /// The connection to this member was lost, or it could not be reached just now.
     PeerLost(ServerId),
@@ -138,15 +146,19 @@ impl ElectionNetwork {
 
     /// Tells a member something, as soon as there is a connection to it; one is made if there is none.
     pub fn send(&self, to: ServerId, note: &Notification) {
-        let mut body = Vec::new();
-        note.encode(&mut body);
-        let mut frame = BytesMut::with_capacity(body.len() + 4);
-        frame.extend_from_slice(&u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes());
-        frame.extend_from_slice(&body);
-        let frame: Bytes = frame.freeze();
+        let frame = framed(|body| note.encode(body));
         // Who leads or follows answers a question, which is asked again. Said again later, it may not be true any more.
         let repeats = note.state == PeerState::Looking;
         if self.shared.peers.post(to, frame, repeats) {
+            dial::begin(&self.shared, to);
+        }
+    }
+
+    /// Sends a heartbeat; it replaces no notification. Only the member with the larger id connects for it: calls of the
+    /// other one, several a second, would end each new connection of a slow network.
+    pub fn send_heartbeat(&self, to: ServerId, heartbeat: &Heartbeat) {
+        let frame = framed(|body| heartbeat.encode(body));
+        if self.shared.peers.post_heartbeat(to, frame, to < self.shared.config.me) {
             dial::begin(&self.shared, to);
         }
     }
@@ -155,6 +167,12 @@ impl ElectionNetwork {
     pub fn connected(&self) -> Vec<ServerId> {
         self.shared.peers.connected()
     }
+}
+
+fn framed(body: impl FnOnce(&mut Vec<u8>)) -> Bytes {
+    let mut frame = Vec::new();
+    Writer::new(&mut frame).framed(body);
+    frame.into()
 }
 
 impl Drop for ElectionNetwork {

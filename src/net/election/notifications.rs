@@ -21,7 +21,7 @@ use crate::limits::{
     ELECTION_NOTES_BURST, ELECTION_NOTES_PER_SECOND, ELECTION_WRITE_MS, PEER_NOTIFICATION_BYTES,
 };
 use crate::net::peering::{Conn, ended};
-use crate::peer::{BadPacket, Notification};
+use crate::peer::{BadPacket, Heartbeat, Notification};
 use crate::types::ServerId;
 
 /// Why a connection ended.
@@ -93,11 +93,9 @@ async fn run(
         }
         fresh = false;
         loop {
-            match take(&mut conn) {
-                Ok(Some(note)) => {
-                    if let Some(note) = note {
-                        shared.tell(ElectionEvent::Notification { from: peer, note });
-                    }
+            match take(&mut conn, peer) {
+                Ok(Some(event)) => {
+                    event.into_iter().for_each(|event| shared.tell(event));
                     pace.wait().await;
                 }
                 Ok(None) => break,
@@ -111,8 +109,8 @@ async fn run(
     }
 }
 
-/// Takes one notification from the buffer: `None`: there is none yet; `Some(None)`: one that is ignored.
-fn take(conn: &mut Conn) -> Result<Option<Option<Notification>>, BadPacket> {
+/// Takes one message from the buffer: `None`: there is none yet; `Some(None)`: one that is ignored.
+fn take(conn: &mut Conn, from: ServerId) -> Result<Option<Option<ElectionEvent>>, BadPacket> {
     let Some(length) = conn.inbox.first_chunk::<4>().map(|b| i32::from_be_bytes(*b)) else { return Ok(None) };
     let bound = |n: &usize| (1..=PEER_NOTIFICATION_BYTES).contains(n);
     let Some(length) = usize::try_from(length).ok().filter(bound) else {
@@ -123,7 +121,10 @@ fn take(conn: &mut Conn) -> Result<Option<Option<Notification>>, BadPacket> {
     }
     conn.inbox.advance(4);
     let body = conn.inbox.split_to(length);
-    Notification::decode(&body).map(Some)
+    Ok(Some(match Heartbeat::decode(&body) {
+        Some(heartbeat) => Some(ElectionEvent::Heartbeat { from, heartbeat }),
+        None => Notification::decode(&body)?.map(|note| ElectionEvent::Notification { from, note }),
+    }))
 }
 
 /// How fast notifications are taken: an election needs few.

@@ -34,6 +34,8 @@ struct Peer {
     newest: Option<(Bytes, bool)>,
     /// What it was told last, if that is said again.
     last: Option<Bytes>,
+    /// The newest heartbeat, if it has not left.
+    heartbeat: Option<Bytes>,
     live: Option<Live>,
     dialling: bool,
     /// It asked to be called while a call was under way, which may have ended with a connection that it gave up.
@@ -41,6 +43,19 @@ struct Peer {
     failures: u32,
     /// Where it said that it can be called.
     said: Vec<ElectionAddress>,
+}
+
+impl Peer {
+    /// Wakes the connection. True if the caller has to make one.
+    fn wake(&mut self, may_dial: bool) -> bool {
+        match &self.live {
+            Some(live) => {
+                live.wake.notify_one();
+                false
+            }
+            None => may_dial && !std::mem::replace(&mut self.dialling, true),
+        }
+    }
 }
 
 /// All members.
@@ -72,13 +87,15 @@ impl Peers {
         let mut all = self.all.lock();
         let peer = all.peers.entry(to).or_default();
         peer.newest = Some((frame, repeats));
-        match &peer.live {
-            Some(live) => {
-                live.wake.notify_one();
-                false
-            }
-            None => !std::mem::replace(&mut peer.dialling, true),
-        }
+        peer.wake(true)
+    }
+
+    /// A heartbeat. True: the caller `may_dial`, there is no connection, and nobody is making one.
+    pub fn post_heartbeat(&self, to: ServerId, frame: Bytes, may_dial: bool) -> bool {
+        let mut all = self.all.lock();
+        let peer = all.peers.entry(to).or_default();
+        peer.heartbeat = Some(frame);
+        peer.wake(may_dial)
     }
 
     /// This member asks to be called: true if nobody does so already. Who does will call once more.
@@ -198,8 +215,7 @@ impl Peers {
                 peer.last = repeats.then(|| newest.clone());
                 Some(newest)
             }
-            None if fresh => peer.last.clone(),
-            None => None,
+            None => peer.last.clone().filter(|_| fresh).or_else(|| peer.heartbeat.take()),
         }
     }
 }

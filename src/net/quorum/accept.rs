@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
+use super::bandwidth::Limited;
 use super::receive::{Ended, Receiver};
 use super::types::{Charge, LinkEvent};
 use super::{Port, Shared, send};
@@ -204,9 +205,9 @@ pub fn run_link(
     learns: bool,
     stranger: Option<SocketAddr>,
 ) {
-    let outbox = shared.links.lock().get(&link).map(|l| Arc::clone(&l.outbox));
+    let found = shared.links.lock().get(&link).map(|l| (Arc::clone(&l.outbox), l.member));
     // Hung up already: there was nothing to send.
-    let Some(outbox) = outbox else { return };
+    let Some((outbox, member)) = found else { return };
     let (reading, writing): (super::receive::Half, send::Half) = match conn.stream {
         PeerStream::Plain(stream) => {
             let (reading, writing) = stream.into_split();
@@ -217,8 +218,17 @@ pub fn run_link(
             (Box::new(reading), Box::new(writing))
         }
     };
-    outbox.connected(writing);
-    let sending = shared.acceptor.spawn(send::run(Arc::clone(shared), link, outbox));
+    let crosses = !learns && member.is_some_and(|member| shared.config.other_site.contains(&member));
+    outbox.connected(match shared.bandwidth.clone().filter(|_| crosses) {
+        Some(bandwidth) => Box::new(Limited::new(writing, bandwidth)),
+        None => writing,
+    });
+    let sending = shared.acceptor.spawn(send::run(
+        Arc::clone(shared),
+        link,
+        outbox,
+        crosses && shared.bandwidth.is_some(),
+    ));
     shared.belongs(link, sending);
     let me = Arc::clone(shared);
     let inbox = conn.inbox;

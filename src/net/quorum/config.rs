@@ -5,6 +5,7 @@
 //! * Resolved once at start; who the members are comes by [`super::Links::set_ensembles`], and where this one is by
 //!   [`super::Links::move_to`].
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::config::Settings;
@@ -35,6 +36,10 @@ pub struct LinksConfig {
     pub leader_nodelay: bool,
     /// `follower.nodelay`.
     pub follower_nodelay: bool,
+    /// The members of the other site.
+    pub other_site: BTreeSet<ServerId>,
+    /// `secondSite.bandwidth`, bytes a second.
+    pub site_bandwidth: Option<u64>,
 }
 
 impl LinksConfig {
@@ -60,6 +65,10 @@ impl LinksConfig {
             0 => quorum.init_limit,
             n => n,
         };
+        let other_site = match quorum.second_site.contains(&me.0.cast_unsigned()) {
+            true => quorum.ensemble.participants().collect(),
+            false => quorum.second_site.clone(),
+        };
         LinksConfig {
             me,
             listen,
@@ -75,6 +84,8 @@ impl LinksConfig {
                 .saturating_add(LINK_PACKET_BYTES),
             leader_nodelay: quorum.leader_nodelay,
             follower_nodelay: quorum.follower_nodelay,
+            other_site: other_site.into_iter().map(|id| ServerId(id.cast_signed())).collect(),
+            site_bandwidth: quorum.site_bandwidth,
         }
     }
 }

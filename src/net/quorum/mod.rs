@@ -6,6 +6,7 @@
 //! | [`types`] | what goes out, what comes in, and what the storage lends |
 //! | `outbox` | what waits for a link |
 //! | `send`, `receive` | the two directions of a link |
+//! | `bandwidth` | the limit of links to the other site |
 //! | `accept` | learners that come |
 //! | `dial` | the way to a leader, or to a follower that serves observers |
 //!
@@ -20,6 +21,7 @@
 //!   before harmed its own connection alone.
 
 mod accept;
+mod bandwidth;
 pub mod config;
 mod dial;
 mod outbox;
@@ -47,6 +49,7 @@ use crate::limits::{LINK_HANGUP_MS, LINK_THREADS, LINKS_ON_THE_SPOT};
 use crate::metrics::Metrics;
 use crate::types::{LinkId, ServerId};
 
+use bandwidth::Bandwidth;
 pub use config::LinksConfig;
 use outbox::{Meter, Outbox};
 pub use types::{Charge, Chunks, LinkEvent, LinkEvents, LinkOut, Staging, Store};
@@ -101,6 +104,8 @@ struct Shared {
     links: Mutex<BTreeMap<LinkId, Link>>,
     doors: Doors,
     accepted: AtomicU64,
+    /// Of all links to learners in the other site.
+    bandwidth: Option<Arc<Bandwidth>>,
     /// The link that is not read.
     held: watch::Sender<Option<LinkId>>,
     acceptor: Arc<PeerAcceptor>,
@@ -185,6 +190,7 @@ impl Links {
             }),
         };
         let shared = Shared {
+            bandwidth: config.site_bandwidth.map(|rate| Arc::new(Bandwidth::new(rate))),
             config,
             auth,
             store,

@@ -53,13 +53,13 @@ pub fn on_the_spot(outbox: &Outbox) -> bool {
     outbox.take_little(LINK_SPOT_BYTES).is_some_and(|packets| sender.at_once(&packets))
 }
 
-/// The task of a link: sends until the link ends.
-pub async fn run(shared: Arc<Shared>, link: LinkId, outbox: Arc<Outbox>) {
+/// The task of a link: sends until the link ends. `limited`: it has a bandwidth limit.
+pub async fn run(shared: Arc<Shared>, link: LinkId, outbox: Arc<Outbox>, limited: bool) {
     loop {
         outbox.roused().await;
         // Nobody else takes it away.
         let Some(mut sender) = outbox.exit.resting.lock().take() else { continue };
-        let why = match sender.all(&shared, link, &outbox).await {
+        let why = match sender.all(&shared, link, &outbox, limited).await {
             Ok(true) => {
                 *outbox.exit.resting.lock() = Some(sender);
                 continue;
@@ -99,12 +99,24 @@ impl Sender {
     }
 
     /// Sends everything that waits; false if nothing will come behind it.
-    async fn all(&mut self, shared: &Shared, link: LinkId, outbox: &Outbox) -> Result<bool, String> {
+    async fn all(
+        &mut self,
+        shared: &Shared,
+        link: LinkId,
+        outbox: &Outbox,
+        limited: bool,
+    ) -> Result<bool, String> {
         self.packets(&[]).await.map_err(|e| e.to_string())?; // what was left on the spot
         loop {
             match outbox.take_now(LINK_WRITE_BYTES) {
                 None => return Ok(true),
-                Some(Taken::Bytes(packets)) => self.packets(&packets).await.map_err(|e| e.to_string())?,
+                Some(Taken::Bytes(packets)) => {
+                    self.packets(&packets).await.map_err(|e| e.to_string())?;
+                    // Pings wait behind a backlog, so the other end cannot answer them yet.
+                    if limited && packets.iter().map(Bytes::len).sum::<usize>() >= LINK_WRITE_BYTES {
+                        self.progress(shared, link);
+                    }
+                }
                 Some(Taken::Stream(chunks)) => self.stream(shared, link, chunks).await?,
                 Some(Taken::End) => {
                     let limit = Duration::from_millis(LINK_HANGUP_MS);

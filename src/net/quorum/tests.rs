@@ -60,6 +60,8 @@ impl Node {
     fn start(me: i64, port: u16, observers: u16, members: &Arc<Ensemble>) -> Node {
         let host = format!("127.0.0.{me}");
         let config = LinksConfig {
+            other_site: Default::default(),
+            site_bandwidth: None,
             me: ServerId(me),
             listen: vec![PeerAddress { host: Some(host.clone()), port }],
             observers: Some(observers),

@@ -9,6 +9,7 @@ use crate::replica::{Recovered, ReplicaConfig};
 use crate::types::ServerId;
 use crate::zab::leader::Pace;
 use crate::zab::{Promises, Proposal};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Settings of a member, resolved.
@@ -20,6 +21,8 @@ pub struct MemberConfig {
     pub ensemble: Ensemble,
     /// One that was proposed and perhaps not committed when the server stopped.
     pub last_seen: Option<Ensemble>,
+    /// `secondSite.servers`; empty without a second site.
+    pub second_site: BTreeSet<u64>,
     /// Of the replica.
     pub replica: ReplicaConfig,
     /// tickTime.
@@ -79,6 +82,7 @@ impl MemberConfig {
             me,
             ensemble,
             last_seen: None,
+            second_site: BTreeSet::new(),
             tick: replica.tick,
             replica,
             init_limit: 10,

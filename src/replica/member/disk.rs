@@ -32,6 +32,11 @@ impl Member {
             DiskDone::Accepted(epoch) => {
                 self.promises.accepted = epoch;
                 self.role_input(LeaderInput::Accepted(epoch), LearnerInput::Accepted(epoch), now);
+                if let Phase::Accepting = self.phase {
+                    self.election_begins(now);
+                }
+                self.work(now);
+                self.sites_timeout(now);
             }
             DiskDone::Current(epoch) => {
                 self.promises.current = epoch;
@@ -52,7 +57,7 @@ impl Member {
                 self.role_input(LeaderInput::Found { link, view }, LearnerInput::Found { link, view }, now);
             }
             // Evidence for people: nothing depends on it.
-            DiskDone::Kept(_) => {}
+            DiskDone::Kept(_) | DiskDone::Preserved(_) => {}
             DiskDone::Settled { last } => self.settled(last, now),
             DiskDone::Failed(why) => {
                 self.storage = StorageState::Failed;

@@ -7,9 +7,10 @@
 use super::role::RoleChange;
 use super::snapshot::OpenSnapshot;
 use crate::config::quorum::Ensemble;
-use crate::peer::{Notification, Packet};
+use crate::peer::{Heartbeat, Notification, Packet};
 use crate::replica::{DiskDone, DiskOp, Input};
 use crate::types::{LinkId, ServerId, Zxid};
+use crate::zab::sites::{Promotion, PromotionReport};
 use bytes::Bytes;
 
 /// What a member is told.
@@ -23,6 +24,13 @@ pub enum MemberInput {
         from: ServerId,
         /// What it says.
         note: Notification,
+    },
+    /// A heartbeat of another member, over its election connection.
+    Heartbeat {
+        /// The sender, as its connection proved it.
+        from: ServerId,
+        /// What it says.
+        heartbeat: Heartbeat,
     },
     /// The election connection to this member was lost, or could not be made.
     PeerLost(ServerId),
@@ -77,6 +85,8 @@ pub enum MemberInput {
         /// To whom.
         to: Option<ServerId>,
     },
+    /// Make this member's site the active one.
+    Promote(Promotion),
     /// This server is about to end: hand the leadership over if it leads, then take no role any more.
     Stop,
 }
@@ -90,6 +100,13 @@ pub enum MemberOutput {
         to: ServerId,
         /// What to say.
         note: Notification,
+    },
+    /// A heartbeat for another member, over the election connection.
+    Heartbeat {
+        /// To whom.
+        to: ServerId,
+        /// What to say.
+        heartbeat: Heartbeat,
     },
     /// Connect to this member.
     Dial {
@@ -128,6 +145,8 @@ pub enum MemberOutput {
     /// The leadership is handed over or could not be: answer to [`MemberInput::Transfer`] and
     /// [`MemberInput::Stop`].
     Transferred(Result<(), String>),
+    /// The answer to [`MemberInput::Promote`].
+    Promoted(PromotionReport),
 }
 
 /// What a connection between members carries.

@@ -35,6 +35,9 @@ impl Member {
         let mut leader = Leader::new(config, self.membership.quorums(), self.promises, window, now.mono);
         leader.supported_by(self.election.supporters().clone());
         leader.set_pace(self.config.pace);
+        if let Some(sites) = &self.sites {
+            leader.set_last_epoch(sites.generation().last_epoch());
+        }
         let epoch = leader.epoch();
         self.phase = Phase::Leading(Box::new(leader));
         self.tell_role(Some(vote.leader), epoch, false, "elected");
@@ -232,6 +235,7 @@ impl Member {
 
     fn established(&mut self, epoch: u32, now: Now) {
         self.node.lead(epoch, now);
+        self.open_generation(now);
         self.stood = None;
         let me = self.config.me;
         self.election.settle(PeerState::Leading, self.vote_for(me, epoch));
@@ -273,12 +277,10 @@ impl Member {
         if self.stopping {
             return self.leave(false, "the server stops", now);
         }
-        while let Some(input) = self.held.pop_front() {
-            self.node.handle(input, now);
-        }
+        self.release_held(now);
     }
 
-    fn transferred(&mut self, outcome: Result<(), String>) {
+    pub(super) fn transferred(&mut self, outcome: Result<(), String>) {
         if std::mem::take(&mut self.transfer_asked) {
             self.outbox.push(MemberOutput::Transferred(outcome));
         }

@@ -73,7 +73,7 @@ impl Member {
             sync_limit: self.config.sync_limit,
             reconfig: self.config.replica.reconfig_enabled,
             relearn: self.must_learn(),
-            relay: self.config.relays.then(|| RelayConfig {
+            relay: self.relays().then(|| RelayConfig {
                 force_snapshot: self.config.force_snapshot,
                 from_log: self.config.snapshot_size_factor >= 0.0,
                 max_snap_syncs: self.config.max_snap_syncs,
@@ -259,8 +259,8 @@ impl Member {
                 Ok(()) => self.outbox.disk(DiskOp::Append(proposal)),
                 Err(why) => self.end_role(why, now),
             },
-            LearnerOutput::Truncate(zxid) => self.outbox.disk(DiskOp::Truncate(zxid)),
-            LearnerOutput::Install(_) => self.outbox.disk(DiskOp::Install { link }),
+            LearnerOutput::Truncate(zxid) => self.replace_history(DiskOp::Truncate(zxid)),
+            LearnerOutput::Install(_) => self.replace_history(DiskOp::Install { link }),
             LearnerOutput::Commit(zxid) => self.node.handle_committed(zxid, now),
             LearnerOutput::Serve { epoch } => self.serve(leader, epoch),
             LearnerOutput::Revalidated(word) => self.node.revalidated(word, now),

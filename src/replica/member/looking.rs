@@ -52,9 +52,7 @@ impl Member {
             self.relearn = true;
             self.outbox.disk(DiskOp::Keep(Box::new(divergence.clone())));
         }
-        while let Some(input) = self.held.pop_front() {
-            self.node.handle(input, now);
-        }
+        self.release_held(now);
         self.outbox.disk(DiskOp::Settle);
         self.tell_role(None, *self.promises.current.get(), false, why);
         if mutant::on("log-runs-on") {
@@ -115,14 +113,22 @@ impl Member {
     }
 
     pub(super) fn election_begins(&mut self, now: Now) {
+        if let Some(generation) = self.unwritten_generation() {
+            self.phase = Phase::Accepting;
+            return self.outbox.disk(DiskOp::Accepted(generation.first_epoch()));
+        }
         let wait = READ_ONLY_AFTER.max(self.config.tick);
         let read_only_at = self.config.replica.read_only_mode.then(|| now.mono + wait);
         let own = self.relearn && self.promises.last.get().0 >= 0;
         let trust_at = own.then(|| now.mono + self.config.tick * self.config.init_limit);
         self.phase = Phase::Looking { read_only_at, trust_at };
+        self.begin_round(now);
+    }
+
+    pub(super) fn begin_round(&mut self, now: Now) {
         self.election.set_quorums(self.membership.quorums());
         let last = self.promises.last;
-        let last = if self.must_learn() { last.map(|_| Zxid(-1)) } else { last };
+        let last = if self.must_learn() || self.is_unconfirmed() { last.map(|_| Zxid(-1)) } else { last };
         self.election.look(Promises { last, ..self.promises }, now.mono);
     }
 
@@ -152,12 +158,15 @@ impl Member {
     }
 
     pub(super) fn looking_timeout(&mut self, now: Now) {
+        let maybe_replaced = self.is_unconfirmed() || self.unadopted_generation().is_some();
         if let Phase::Looking { read_only_at, trust_at } = &mut self.phase {
             if trust_at.is_some_and(|at| now.mono >= at) {
                 // Read anew from the disk: what was wrong in memory is gone, and the rest is everybody's.
                 self.node.look(now);
                 self.phase = Phase::Settling { reloading: true };
                 self.outbox.disk(DiskOp::Truncate(*self.promises.last.get()));
+            } else if maybe_replaced && read_only_at.is_some_and(|at| now.mono >= at) {
+                *read_only_at = Some(now.mono + self.config.tick);
             } else if read_only_at.is_some_and(|at| now.mono >= at) {
                 *read_only_at = None;
                 self.node.read_only(now);
@@ -189,6 +198,9 @@ impl Member {
 
     pub(super) fn elected(&mut self, state: PeerState, vote: Vote, now: Now) {
         if !matches!(self.phase, Phase::Looking { .. }) {
+            return;
+        }
+        if state == PeerState::Leading && self.declines_to_lead(now) {
             return;
         }
         self.vote = vote;
@@ -231,9 +243,7 @@ impl Member {
             self.outbox.disk(DiskOp::Settle);
         }
         self.node.look(now);
-        while let Some(input) = self.held.pop_front() {
-            self.node.handle(input, now);
-        }
+        self.release_held(now);
         self.tell_role(None, *self.promises.current.get(), false, why);
     }
 }

@@ -26,6 +26,7 @@ mod masters;
 mod outbox;
 mod reconfig;
 mod role;
+mod sites;
 mod snapshot;
 mod status;
 mod waiting;
@@ -41,17 +42,20 @@ pub use status::MemberStatus;
 
 use super::{Conn, Event, Input, Node, Observe, Request, Shared, StorageState, ToLeader};
 use crate::disk::Durable;
+use crate::limits::HEARTBEAT_MS;
 use crate::peer::{PeerState, Touch};
 use crate::types::ServerRole;
-use crate::types::{Instant, LinkId, Now, ServerId, Zxid};
+use crate::types::{Generation, Instant, LinkId, Now, ServerId, Zxid};
 use crate::zab::leader::Leader;
 use crate::zab::membership::Membership;
+use crate::zab::sites::Sites;
 use crate::zab::{Election, ElectionConfig, Promises, Proposal, Vote, Window};
 use learning::Learning;
 use masters::Masters;
 use outbox::Outbox;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 use waiting::Waiting;
 
 /// What a member is doing.
@@ -60,8 +64,10 @@ enum Phase {
     /// Elects. `read_only_at`: serve reads from then on. `trust_at`: nobody leads, so that the own
     /// tree, which differs, is as good as any.
     Looking { read_only_at: Option<Instant>, trust_at: Option<Instant> },
-    /// An observer waits a moment before it looks again.
+    /// Waits a moment before it looks again.
     Pausing { until: Instant },
+    /// Writes a new generation before it looks.
+    Accepting,
     /// Follows.
     Learning(Box<Learning>),
     /// Leads.
@@ -80,6 +86,8 @@ pub struct Member {
     node: Node,
     promises: Promises,
     membership: Membership,
+    /// `None` without a second site.
+    sites: Option<Box<Sites>>,
     election: Election,
     phase: Phase,
     /// The vote that gave it its role.
@@ -142,6 +150,10 @@ impl Member {
         };
         // Nothing is committed of a database that is not to be trusted.
         let end = (*promises.last.get()).max(Zxid::ZERO);
+        let generation = Generation::of(*promises.accepted.get());
+        let sites = (!config.second_site.is_empty()).then(|| {
+            Box::new(Sites::new(config.me, &config.ensemble, &config.second_site, generation, now.mono))
+        });
         let mut member = Member {
             node: Node::member(config.replica.clone(), recovered, now, observer),
             election: Election::new(election, membership.quorums()),
@@ -170,10 +182,18 @@ impl Member {
             to_leader: Vec::new(),
             promises,
             membership,
+            sites,
             config,
         };
+        member.take_voters();
         member.install_config();
-        member.look("the server starts", now);
+        match member.sites.as_ref().is_some_and(|sites| sites.stands_by()) {
+            // It first hears which member of its site relays.
+            true => {
+                member.phase = Phase::Pausing { until: now.mono + Duration::from_millis(2 * HEARTBEAT_MS) }
+            }
+            false => member.look("the server starts", now),
+        }
         member.work(now);
         member
     }
@@ -194,7 +214,12 @@ impl Member {
                     self.election.handle(from, &note, now.mono);
                 }
             }
-            MemberInput::PeerLost(peer) => self.election.lost(peer, now.mono),
+            MemberInput::Heartbeat { from, heartbeat } => self.hear_heartbeat(from, heartbeat, now),
+            MemberInput::PeerLost(peer) => {
+                self.sites.iter_mut().for_each(|sites| sites.lost(peer));
+                self.election.lost(peer, now.mono);
+            }
+            MemberInput::Promote(asked) => self.promote(asked, now),
             MemberInput::Disk(done) => self.disk(done, now),
             MemberInput::Transfer { to } => self.transfer(to, now),
             MemberInput::Stop => self.stop(now),
@@ -204,11 +229,17 @@ impl Member {
     }
 
     fn client(&mut self, input: Input, now: Now) {
-        let handing_over = matches!(&self.phase, Phase::Leading(leader) if leader.is_handing_over());
+        let handing_over = matches!(&self.phase, Phase::Leading(leader) if leader.is_paused());
         match input {
             Input::Gone { .. } => self.node.handle(input, now),
             _ if handing_over => self.held.push_back(input),
             _ => self.node.handle(input, now),
+        }
+    }
+
+    fn release_held(&mut self, now: Now) {
+        while let Some(input) = self.held.pop_front() {
+            self.node.handle(input, now);
         }
     }
 
@@ -248,7 +279,7 @@ impl Member {
             Phase::Leading(leader) => {
                 leader.timeout(now.mono);
                 // Whoever a learner has just spoken for is heard before anybody's time is over.
-                if leader.is_handing_over() || !self.touched.is_empty() {
+                if leader.is_paused() || !self.touched.is_empty() {
                     self.node.catch_up(now);
                 } else {
                     self.node.handle_timeout(now);
@@ -268,13 +299,22 @@ impl Member {
                     self.settled(last, now);
                 }
             }
-            Phase::Pausing { .. } | Phase::Out { .. } => {}
+            Phase::Pausing { .. } | Phase::Accepting | Phase::Out { .. } => {}
         }
         self.work(now);
+        if self.sites.as_ref().is_some_and(|sites| now.mono >= sites.poll_timeout()) {
+            self.sites_timeout(now);
+            self.work(now);
+        }
     }
 
     /// When to call [`Member::timeout`] at the latest.
     pub fn poll_timeout(&self) -> Instant {
+        let own = self.phase_timeout();
+        self.sites.as_ref().map_or(own, |sites| own.min(sites.poll_timeout()))
+    }
+
+    fn phase_timeout(&self) -> Instant {
         let never = Instant(u64::MAX);
         if !self.touched.is_empty() {
             return Instant::default();
@@ -282,7 +322,7 @@ impl Member {
         match &self.phase {
             Phase::Leading(_) | Phase::Learning(_) if self.node.is_behind() => Instant::default(),
             Phase::Settling { .. } if self.settling.is_some() => Instant::default(),
-            Phase::Leading(leader) if leader.is_handing_over() => leader.poll_timeout(),
+            Phase::Leading(leader) if leader.is_paused() => leader.poll_timeout(),
             Phase::Leading(leader) => leader.poll_timeout().min(self.node.poll_timeout()),
             Phase::Learning(l) => l.poll_timeout().min(self.node.poll_timeout()),
             Phase::Looking { read_only_at, trust_at } => {
@@ -291,7 +331,7 @@ impl Member {
                 election.min(own).min(self.node.poll_timeout())
             }
             Phase::Pausing { until } => *until,
-            Phase::Settling { .. } | Phase::Out { .. } => never,
+            Phase::Accepting | Phase::Settling { .. } | Phase::Out { .. } => never,
         }
     }
 
@@ -356,7 +396,9 @@ impl Member {
     /// What it does now.
     pub fn role(&self) -> ServerRole {
         match &self.phase {
-            Phase::Looking { .. } | Phase::Pausing { .. } | Phase::Settling { .. } => ServerRole::Looking,
+            Phase::Looking { .. } | Phase::Pausing { .. } | Phase::Accepting | Phase::Settling { .. } => {
+                ServerRole::Looking
+            }
             Phase::Learning(l) if l.observer => ServerRole::Observer,
             Phase::Learning(_) => ServerRole::Follower,
             Phase::Leading(_) => ServerRole::Leader,

@@ -7,6 +7,7 @@
 use super::{Member, Phase};
 use crate::types::ServerRole;
 use crate::types::{LinkId, ServerId, Zxid};
+use crate::zab::sites::SiteStatus;
 
 /// How a member stands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,6 +46,11 @@ impl Member {
             Phase::Leading(leader) => leader.learners().collect(),
             _ => Vec::new(),
         }
+    }
+
+    /// `None` without a second site.
+    pub fn site_status(&self) -> Option<SiteStatus> {
+        self.sites.as_ref().map(|sites| sites.status())
     }
 
     /// How it stands.

@@ -18,6 +18,8 @@ const CERTIFICATE_ENDS: i64 = 30 * 86_400;
 const DISK_FREE: u64 = 10;
 /// Requests under way from which on the server cannot keep up.
 const UNDER_WAY: usize = 1000;
+/// Lag of the standby site from which on it is a problem, s.
+const SITE_LAG: u64 = 10;
 
 /// Everything that is known to be wrong; `now` is Unix time in seconds.
 pub fn problems(front: &Front, member: Option<&MemberFacts>, in_step: &[ServerId], now: i64) -> Vec<Problem> {
@@ -42,6 +44,16 @@ pub fn problems(front: &Front, member: Option<&MemberFacts>, in_step: &[ServerId
     }
     let own = &front.metrics.own;
     let switches = [
+        (
+            own.site_unconfirmed.get(),
+            "the other site does not answer and may have been promoted",
+            "restore the connection, or see oxkeeper promote --dry-run",
+        ),
+        (
+            own.site_standby_away.get(),
+            "members of the standby site do not follow",
+            "start them, or see their logs",
+        ),
         (
             own.relearning.get(),
             "this member has no data that it may trust",
@@ -71,6 +83,12 @@ pub fn problems(front: &Front, member: Option<&MemberFacts>, in_step: &[ServerId
     ];
     for (_, what, cure) in switches.into_iter().filter(|(count, _, _)| *count > 0) {
         add(what.to_owned(), cure);
+    }
+    if let lag @ SITE_LAG.. = own.site_lag_seconds.get() {
+        add(
+            format!("this copy is {lag} s behind the active site"),
+            "see the network between the sites, and secondSite.bandwidth",
+        );
     }
     let under_way = front.shared().map_or(0, |shared| shared.outstanding());
     if under_way > UNDER_WAY {

@@ -10,7 +10,7 @@
 //! * Rights are given to a connection that has a session, for at most [`RESCUE_MINUTES`], and
 //!   end by themselves: with the time, with the connection, with the process.
 //! * Begin and end are logged, audited and counted. Who is connected is told to root alone, too, and
-//!   root alone has a leader hand its leadership over.
+//!   root alone has a leader hand its leadership over or promotes a site.
 
 use std::io;
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
@@ -36,6 +36,7 @@ use crate::server::telemetry::audit::Audit;
 use crate::server::telemetry::sessions::Sessions;
 use crate::types::decision::{Decision, Operation, Outcome, Who};
 use crate::types::{ServerId, SessionId};
+use crate::zab::sites::{Promotion, Verdict};
 
 /// Opens the socket and answers on it until the task is aborted.
 ///
@@ -76,6 +77,9 @@ const SESSIONS: &str = "sessions";
 
 /// And: hand the leadership over, to a member's number if one follows.
 const TRANSFER: &str = "transfer";
+
+/// And: promote this site; the options follow as JSON.
+const PROMOTE: &str = "promote";
 
 /// What is asked: `super <session> <minutes>`.
 #[derive(Debug, PartialEq, Eq)]
@@ -155,6 +159,11 @@ impl RescueServer {
             };
             return (say(stream, &text).await, None);
         }
+        if let Some(options) = line.strip_prefix(PROMOTE) {
+            let told = self.promote(options).await;
+            let text = told.map_or_else(|why| format!("refused {why}"), |json| format!("ok {json}"));
+            return (say(stream, &text).await, None);
+        }
         match Ask::parse(&line).and_then(|ask| self.grant(&ask)) {
             Ok((conn, minutes)) => {
                 let text = format!("ok {} has super rights for {minutes} minutes", conn.session_id());
@@ -197,6 +206,29 @@ impl RescueServer {
         warn!(to = to.map_or(-1, |to| to.0), detail, "asked to hand the leadership over");
         self.record(SessionId::NONE, "root", result, &[("step", "transfer"), ("detail", detail)]);
         outcome
+    }
+
+    /// Asks this member to promote its site; its report as JSON.
+    async fn promote(&self, options: &str) -> Result<String, String> {
+        let asked: Promotion = serde_json::from_str(options).map_err(|e| e.to_string())?;
+        let status = self.front.ensemble_status().ok_or("this server is no member of an ensemble")?;
+        let core = self.front.core().ok_or("the server does not take part yet")?;
+        let report = status.promotion(|| {
+            core.push(CoreMessage::Member(MemberInput::Promote(asked)));
+        });
+        let report = timeout(Duration::from_millis(RESCUE_PATIENCE_MS), report).await;
+        let report =
+            report.ok().and_then(Result::ok).ok_or("the member did not answer in time: see its log")?;
+        if !asked.dry_run {
+            let (result, detail) = match &report.verdict {
+                Verdict::Refused(why) => (Outcome::Failed, why.clone()),
+                _ => (Outcome::Ok, report.findings.join("; ")),
+            };
+            let step = if asked.force { "promote by force" } else { PROMOTE };
+            warn!(planned = asked.planned, force = asked.force, detail, "asked to promote this site");
+            self.record(SessionId::NONE, "root", result, &[("step", step), ("detail", &detail)]);
+        }
+        serde_json::to_string(&report).map_err(|e| e.to_string())
     }
 
     fn grant(&self, ask: &Ask) -> Result<(Arc<Conn>, u64), String> {

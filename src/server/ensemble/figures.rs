@@ -9,7 +9,7 @@
 use crate::types::ServerRole;
 use std::sync::Arc;
 
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::disk::Disk;
 use crate::metrics::Metrics;
@@ -17,6 +17,7 @@ use crate::peer::PacketKind;
 use crate::replica::member::RoleChange;
 use crate::storage::LogReader;
 use crate::types::{Instant, Zxid};
+use crate::zab::sites::SiteStatus;
 
 /// Counts what passes between a member and the world.
 pub struct Figures {
@@ -104,6 +105,22 @@ impl Figures {
             self.metrics.proposal_count.inc();
             self.metrics.stats.proposals.record(bytes);
         }
+    }
+
+    /// The state of both sites, after a batch.
+    pub fn sites(&self, sites: &SiteStatus) {
+        let (own, lag) = (&self.metrics.own, sites.lag.unwrap_or_default());
+        if sites.unconfirmed && own.site_unconfirmed.get() == 0 {
+            warn!(
+                "this member does not vote: the other site does not answer and may have been promoted; restore the \
+                 connection, or run oxkeeper promote --force here if you know that it was not"
+            );
+        }
+        own.site_generation.set(sites.generation.number().into());
+        own.site_unconfirmed.set(sites.unconfirmed.into());
+        own.site_lag_seconds.set((lag.millis / 1000).into());
+        own.site_lag_transactions.set(lag.transactions.into());
+        own.site_standby_away.set(sites.standby_away as u64);
     }
 
     /// Does the member learn everything anew? True: it just did.

@@ -57,6 +57,8 @@ pub struct MemberIo<D: Disk> {
     pub learners: Learners,
     /// The server ends: with the last role all connections to members do.
     pub ending: bool,
+    /// There is a second site: observers serve observers, too.
+    pub has_sites: bool,
 }
 
 impl<D: Disk + Sync> MemberIo<D> {
@@ -66,6 +68,7 @@ impl<D: Disk + Sync> MemberIo<D> {
             MemberOutput::Role(change) => self.role(&change),
             MemberOutput::NewConfig { ensemble, active } => self.new_config(ensemble, active),
             MemberOutput::Transferred(outcome) => self.status.handed_over(&outcome),
+            MemberOutput::Promoted(report) => self.status.promoted(report),
             MemberOutput::Disk(_) => {}
             output => self.tell(output),
         }
@@ -76,6 +79,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         let Some((election, links)) = &self.net else { return };
         match output {
             MemberOutput::Notify { to, note } => election.send(to, &note),
+            MemberOutput::Heartbeat { to, heartbeat } => election.send_heartbeat(to, &heartbeat),
             MemberOutput::Dial { link, to, relay } => {
                 links.dial(link, to, if relay { Port::Observers } else { Port::Quorum });
             }
@@ -168,10 +172,8 @@ impl<D: Disk + Sync> MemberIo<D> {
         let (role, epoch, serving) = (change.role, change.epoch, change.serving);
         info!(?role, %leader, epoch, serving, "{}", change.why);
         if let Some((_, links)) = &self.net {
-            let opened = [
-                links.lead(role == ServerRole::Leader),
-                links.serve_observers(role == ServerRole::Follower && serving),
-            ];
+            let relays = role == ServerRole::Follower || (role == ServerRole::Observer && self.has_sites);
+            let opened = [links.lead(role == ServerRole::Leader), links.serve_observers(relays && serving)];
             opened.into_iter().filter_map(Result::err).for_each(|why| error!("{why}"));
         }
         self.status.role_is(change);
@@ -193,6 +195,9 @@ impl<D: Disk + Sync> MemberIo<D> {
         self.figures.committed(member.node().committed());
         if self.figures.relearns(member.relearns()) {
             self.figures.count_damaged_sets(&self.log);
+        }
+        if let Some(sites) = member.site_status() {
+            self.figures.sites(&sites);
         }
         self.status.status_is(member.status());
         self.learners.tell(member, &self.status);

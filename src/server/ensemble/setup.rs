@@ -86,6 +86,7 @@ pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> Memb
     let millis = |ms: u32| Duration::from_millis(u64::from(ms));
     MemberConfig {
         last_seen: quorum.last_seen.clone(),
+        second_site: quorum.second_site.clone(),
         init_limit: quorum.init_limit,
         sync_limit: quorum.sync_limit,
         connect_limit: quorum.connect_to_learner_master_limit,
@@ -113,7 +114,11 @@ pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> Memb
 /// May this member learn everything anew if its files are damaged or lost? Only if the others are a quorum without it:
 /// nobody else can tell what was committed.
 pub fn repairs_itself(settings: &Settings, me: ServerId) -> bool {
-    let quorum = Quorum::new(&settings.quorum.ensemble);
+    let settings::Quorum { ensemble, second_site, .. } = &settings.quorum;
+    let quorum = match second_site.contains(&me.0.cast_unsigned()) {
+        true => Quorum::new(&ensemble.promoted(second_site)),
+        false => Quorum::new(ensemble),
+    };
     let others = quorum.voters().iter().copied().filter(|id| *id != me).collect();
     settings.storage.self_repair && quorum.holds(&others)
 }
@@ -179,6 +184,7 @@ pub fn member(
         figures: Figures::new(Arc::clone(&front.metrics), clock::mono()),
         learners: Learners::default(),
         ending: false,
+        has_sites: !settings.quorum.second_site.is_empty(),
     };
     io.members();
     let member = Member::new(config, begin, clock::now(), starting.observer());
@@ -226,6 +232,7 @@ fn connect(
 fn of_election(event: ElectionEvent) -> CoreMessage {
     CoreMessage::Member(match event {
         ElectionEvent::Notification { from, note } => MemberInput::Notification { from, note },
+        ElectionEvent::Heartbeat { from, heartbeat } => MemberInput::Heartbeat { from, heartbeat },
         ElectionEvent::PeerLost(server) => MemberInput::PeerLost(server),
     })
 }

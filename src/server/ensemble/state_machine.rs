@@ -51,6 +51,10 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
         match &done {
             // The member learns everything anew.
             DiskDone::NotTruncated(why) => warn!("{why}"),
+            DiskDone::Preserved(path) => warn!(
+                "the promoted site may lack writes that this member had; they are kept in {}: see oxkeeper diff",
+                path.display()
+            ),
             DiskDone::Kept(Ok(path)) => error!("the evidence of the difference is in {}", path.display()),
             DiskDone::Kept(Err(why)) => warn!("the evidence of the difference is not kept: {why}"),
             _ => {}

@@ -5,18 +5,21 @@
 //! * Clients are served only between a role change that says so and the next one.
 //! * The core writes, everybody else reads; nobody waits for the core.
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use crate::config::quorum::Ensemble;
 use crate::os::clock;
 use crate::replica::member::{MemberStatus, RoleChange};
 use crate::types::ServerRole;
 use crate::types::{Instant, ServerId, Zxid};
+use crate::zab::sites::PromotionReport;
 
 /// The role as it was reported last.
 #[derive(Clone, Debug, PartialEq)]
@@ -63,6 +66,8 @@ pub struct EnsembleStatus {
     learners: Mutex<Vec<LearnerNow>>,
     /// Who waits for the outcome of a hand-over.
     waiting: Mutex<Vec<Sender<Outcome>>>,
+    /// Who waits for the answer to a promotion, in the order of asking.
+    promotions: Mutex<VecDeque<oneshot::Sender<PromotionReport>>>,
 }
 
 /// Is the leadership handed over, or why not?
@@ -80,6 +85,7 @@ impl EnsembleStatus {
             ensemble: Mutex::new(Arc::new(ensemble.clone())),
             learners: Mutex::default(),
             waiting: Mutex::default(),
+            promotions: Mutex::default(),
         }
     }
 
@@ -119,6 +125,24 @@ impl EnsembleStatus {
         for told in self.waiting.lock().drain(..) {
             // Who asked may have given up.
             let _ = told.send(outcome.clone());
+        }
+    }
+
+    /// Where the answer will be told to the promotion that `ask` queues for the core.
+    pub fn promotion(&self, ask: impl FnOnce()) -> oneshot::Receiver<PromotionReport> {
+        let (told, report) = oneshot::channel();
+        // The lock keeps both queues in one order.
+        let mut waiting = self.promotions.lock();
+        waiting.push_back(told);
+        ask();
+        report
+    }
+
+    /// The oldest promotion is answered.
+    pub fn promoted(&self, report: PromotionReport) {
+        if let Some(told) = self.promotions.lock().pop_front() {
+            // Who asked may have given up.
+            let _ = told.send(report);
         }
     }
 

@@ -146,10 +146,10 @@ impl Election {
         }
     }
 
-    /// The member gave its role up and does not look yet. Whoever heard of the old role now would follow a leader that
+    /// The member gave its role or its round up and does not look yet. Whoever heard of the old role now would follow a leader that
     /// is none.
     pub fn resign(&mut self) {
-        if matches!(self.state, State::Settled { .. }) {
+        if !matches!(self.state, State::Idle(_)) {
             self.out.clear();
             self.state = State::Idle(BTreeMap::new());
         }

@@ -103,8 +103,8 @@ impl Leader {
             PacketKind::Request if self.stage == Stage::Serving => {
                 let request = Forwarded::decode(&data).map_err(bad)?;
                 let asked = LeaderOutput::Request { link, server, request, auth: packet.auth };
-                match &mut self.hand_over {
-                    Some(h) => h.held.push(asked),
+                match &mut self.paused {
+                    Some(held) => held.push(asked),
                     None => self.out.push_back(asked),
                 }
             }

@@ -17,9 +17,6 @@ use crate::types::{Instant, LinkId, Zxid, invariant, mutant};
 use crate::zab::quorum::{Quorum, Quorums};
 use std::sync::Arc;
 
-/// Epochs end with the sign of the zxid.
-const LAST_EPOCH: u32 = i32::MAX as u32;
-
 impl Leader {
     pub(super) fn linked(&mut self, link: LinkId, now: Instant) {
         if self.peers.len() >= LEADER_LINKS {
@@ -46,8 +43,10 @@ impl Leader {
             return Err("it knows a later configuration".into());
         }
         let accepted = packet.zxid.epoch();
-        if accepted >= LAST_EPOCH {
-            return Err(format!("it claims the epoch {accepted:#x}, behind which there is none"));
+        if accepted >= self.last_epoch {
+            return Err(format!(
+                "it claims the epoch {accepted:#x}, behind which there is none for this leader"
+            ));
         }
         let server = info.server.unwrap_or_else(|| self.peers.number());
         if server == self.config.me {

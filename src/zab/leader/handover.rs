@@ -26,8 +26,6 @@ pub(super) struct HandOver {
     baton: Option<Zxid>,
     /// When it is given up.
     pub ends: Instant,
-    /// What learners asked for meanwhile.
-    pub held: Vec<LeaderOutput>,
 }
 
 /// Code of the failed operation: "nothing happened" (`RUNTIMEINCONSISTENCY` and its like are alarms).
@@ -44,7 +42,7 @@ impl Leader {
         if self.stage != Stage::Serving {
             return Err("this member does not lead yet".into());
         }
-        if self.hand_over.is_some() {
+        if self.is_paused() {
             return Err("the leadership is being handed over already".into());
         }
         let active = self.quorums.active();
@@ -63,14 +61,32 @@ impl Leader {
             });
         };
         let ends = now + self.config.tick * self.config.sync_limit;
-        self.hand_over = Some(HandOver { to, server, wall_ms, baton: None, ends, held: Vec::new() });
+        self.hand_over = Some(HandOver { to, server, wall_ms, baton: None, ends });
+        self.pause();
         self.stale = true;
         Ok(())
     }
 
-    /// Is the leadership being handed over?
-    pub fn is_handing_over(&self) -> bool {
-        self.hand_over.is_some()
+    /// Holds the requests of learners back. The caller admits nothing either.
+    pub fn pause(&mut self) {
+        self.paused.get_or_insert_default();
+    }
+
+    /// Lets writes go on, unless a follower is taking over.
+    pub fn resume(&mut self) {
+        if self.hand_over.is_none() {
+            self.out.extend(self.paused.take().into_iter().flatten());
+        }
+    }
+
+    /// Do writes wait, because a follower or the other site is to take over?
+    pub fn is_paused(&self) -> bool {
+        self.paused.is_some()
+    }
+
+    /// Is every proposal committed, and no follower taking over?
+    pub fn is_drained(&self) -> bool {
+        self.outstanding.is_empty() && self.hand_over.is_none()
     }
 
     /// Everything is committed and the chosen one has it: send it the one transaction more.
@@ -127,7 +143,7 @@ impl Leader {
         if h.baton.is_some() {
             self.step_down(why);
         } else {
-            self.out.extend(h.held);
+            self.resume();
             self.out.push_back(LeaderOutput::Kept(why));
         }
     }

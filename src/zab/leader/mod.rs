@@ -34,10 +34,13 @@ use super::types::{Promises, Proposal};
 use super::window::Window;
 use crate::disk::Durable;
 use crate::peer::{Packet, PacketKind, Revalidation};
-use crate::types::{Instant, LinkId, ServerId, Zxid};
+use crate::types::{Instant, LinkId, ServerId, Zxid, invariant};
 use handover::HandOver;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
+
+/// Epochs end with the sign of the zxid.
+const LAST_EPOCH: u32 = i32::MAX as u32;
 
 /// What a leader has to know of the configuration.
 #[derive(Clone, Debug)]
@@ -121,6 +124,10 @@ pub struct Leader {
     /// Something changed that may let proposals be committed.
     stale: bool,
     hand_over: Option<HandOver>,
+    /// While writes are paused: what learners have asked for meanwhile.
+    paused: Option<Vec<LeaderOutput>>,
+    /// No learner takes this leader beyond it.
+    last_epoch: u32,
     /// When it was told something last.
     now: Instant,
     /// Bytes of all that it ever proposed.
@@ -161,6 +168,8 @@ impl Leader {
             whole_tick: false,
             stale: false,
             hand_over: None,
+            paused: None,
+            last_epoch: LAST_EPOCH,
             now,
             written: 0,
             pace: Pace::default(),
@@ -197,6 +206,12 @@ impl Leader {
     /// How far learners that join may lag.
     pub fn set_pace(&mut self, pace: Pace) {
         self.pace = pace;
+    }
+
+    /// Later epochs belong to another site.
+    pub fn set_last_epoch(&mut self, last: u32) {
+        invariant!(self.epoch <= last, "the epoch {} lies behind the last one, {last}", self.epoch);
+        self.last_epoch = last;
     }
 
     /// The next wish.

@@ -58,7 +58,7 @@ pub struct LearnerConfig {
     pub reconfig: bool,
     /// The own history is not to be trusted: ask for all of it, which a log that ends with -1 does.
     pub relearn: bool,
-    /// Serve observers in the leader's place (`observerMasterPort`); never by an observer.
+    /// Serve observers in the leader's place (`observerMasterPort`).
     pub relay: Option<RelayConfig>,
 }
 
@@ -119,9 +119,8 @@ pub struct Learner {
 impl Learner {
     /// Begins to follow, with the whole durable log as history: `window` ends where it ends.
     pub fn new(config: LearnerConfig, promises: Promises, window: Window, now: Instant) -> Learner {
-        let relay = config.relay.clone().filter(|_| !config.observer);
         Learner {
-            relay: relay.map(|relay| Relay::new(relay, now)),
+            relay: config.relay.clone().map(|relay| Relay::new(relay, now)),
             config,
             stage: Stage::Registering,
             epoch: 0,

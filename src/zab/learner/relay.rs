@@ -1,4 +1,5 @@
-//! A follower that serves observers in the leader's place (`ObserverMaster`).
+//! A follower that serves observers in the leader's place (`ObserverMaster`). A member of a standby site does the same
+//! for the others of its site.
 //!
 //! An observer is brought up from this follower's history and told of every commit that the follower hears of. What
 //! it asks goes on to the leader over the follower's own connection, and answers come back in the order of asking.

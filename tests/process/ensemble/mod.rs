@@ -13,6 +13,8 @@ mod network;
 mod operations;
 mod quarantine;
 mod restored;
+mod second_site;
+mod wan;
 
 use std::fmt::Write as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,5 @@
-//! I3: one leader an epoch, epochs only grow, the counter of a zxid never wraps.
+//! I3: one leader an epoch, epochs only grow, the counter of a zxid never wraps, a lost site never serves its
+//! old epochs again.
 
 use super::{Check, Seen, View};
 use crate::book::id;
@@ -31,6 +32,11 @@ impl Check for Epochs {
                     return Err(format!("currentEpoch of {} is {epoch}, accepted {accepted}", id(*who)));
                 }
                 Ok(())
+            }
+            Seen::Role { who, change }
+                if change.serving && change.epoch < view.book.pages[*who].least_epoch =>
+            {
+                Err(format!("{} serves epoch {} after the other site was promoted", id(*who), change.epoch))
             }
             Seen::Role { who, change } if change.role == ServerRole::Leader && change.serving => {
                 match self.established.insert(change.epoch, *who) {

@@ -66,6 +66,11 @@ pub enum What {
     Disconnect,
     /// The leader is asked to hand over.
     Transfer { to: Option<Who> },
+    /// An operator asks the standby site for a planned switch, until it serves.
+    SwitchSites,
+    /// The active site loses its connection to the other one, then its power. An operator promotes the other one. Then the
+    /// old site starts again, and stays cut off for the length of the fault.
+    LoseSite,
     /// A member leaves the ensemble, or joins it, by a client's request.
     Reconfigure { joins: Option<Who>, leaves: Option<Who>, observer: bool },
 }

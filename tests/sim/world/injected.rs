@@ -91,6 +91,8 @@ impl World {
                     self.tell(who, MemberInput::Transfer { to: to.map(id) });
                 }
             }
+            What::SwitchSites => self.begin_promotion(None),
+            What::LoseSite => self.begin_promotion(Some(lasts)),
             What::Reconfigure { joins, leaves, observer } => self.reconfigure(joins, leaves, observer),
         }
     }
@@ -249,6 +251,6 @@ impl World {
     }
 }
 
-fn ports(port: Option<Port>) -> impl Iterator<Item = Port> {
+pub(super) fn ports(port: Option<Port>) -> impl Iterator<Item = Port> {
     [Port::Election, Port::Quorum].into_iter().filter(move |p| port.is_none_or(|only| only == *p))
 }

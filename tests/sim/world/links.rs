@@ -15,7 +15,7 @@ use crate::net::{Port, Who};
 use bytes::BytesMut;
 use oxkeeper::driver::{NotReceived, SnapshotReceiver, SnapshotSender};
 use oxkeeper::peer::codec::write_packet;
-use oxkeeper::peer::{Notification, Packet, PacketKind};
+use oxkeeper::peer::{Heartbeat, Notification, Packet, PacketKind};
 use oxkeeper::replica::member::{LinkItem, MemberInput, OpenSnapshot};
 use oxkeeper::types::{LinkId, Zxid};
 use std::hash::Hash;
@@ -41,6 +41,15 @@ impl World {
         }
     }
 
+    /// A heartbeat leaves. One that cannot is dropped: the next one follows soon.
+    pub(super) fn heartbeat(&mut self, from: Who, to: Who, heartbeat: &Heartbeat) {
+        if self.net.reaches(from, to, Port::Election) && self.net.reaches(to, from, Port::Election) {
+            let mut bytes = Vec::new();
+            heartbeat.encode(&mut bytes);
+            self.carry_note(from, to, bytes);
+        }
+    }
+
     fn carry_note(&mut self, from: Who, to: Who, bytes: Vec<u8>) {
         let wait = self.net.way(from, to);
         if self.machines[to].process.is_none() {
@@ -56,6 +65,9 @@ impl World {
 
     /// A notification arrives.
     pub(super) fn note(&mut self, from: Who, to: Who, bytes: &[u8]) {
+        if let Some(heartbeat) = Heartbeat::decode(bytes) {
+            return self.tell(to, MemberInput::Heartbeat { from: id(from), heartbeat });
+        }
         match Notification::decode(bytes) {
             Ok(Some(note)) => {
                 self.say(|| format!("{} hears {}: {note:?}", id(to), id(from)));

@@ -48,7 +48,7 @@ impl World {
         self.must(differs);
     }
 
-    fn must(&mut self, what: Option<String>) {
+    pub(super) fn must(&mut self, what: Option<String>) {
         if let Some(what) = what {
             self.see(&Seen::Stuck { what: &what });
         }

@@ -156,7 +156,7 @@ impl World {
 
     /// A process starts: recovery of production, then a member.
     pub(super) fn start(&mut self, who: Who) {
-        if self.machines[who].process.is_some() {
+        if self.machines[who].process.is_some() || self.is_lost(who) {
             return;
         }
         let page = &self.book.pages[who];
@@ -255,6 +255,9 @@ impl World {
         config.window = self.plan.shape.window;
         config.self_repair = true;
         config.pace = self.plan.pace;
+        if self.plan.shape.second_site {
+            config.second_site = config.ensemble.observers().collect();
+        }
         config
     }
 
@@ -348,6 +351,8 @@ impl World {
             let Some(output) = p.member.poll_output() else { break };
             match output {
                 MemberOutput::Notify { to, note } => self.notify(who, who_of(to), &note),
+                MemberOutput::Heartbeat { to, heartbeat } => self.heartbeat(who, who_of(to), &heartbeat),
+                MemberOutput::Promoted(report) => self.promoted(who, &report),
                 MemberOutput::Dial { link, to, .. } => self.dial(who, link.0, who_of(to)),
                 MemberOutput::Send { link, item } => self.send(who, link.0, item),
                 MemberOutput::Hangup { link, why } => {
@@ -385,6 +390,9 @@ impl World {
         });
         // What it applied before its role ended it served.
         self.deliver(who);
+        if change.role == ServerRole::Leader && change.serving {
+            self.site_leads(who, change.epoch);
+        }
         self.see(&Seen::Role { who, change });
         let page = &mut self.book.pages[who];
         (page.role, page.epoch) = (change.role, change.epoch);
@@ -398,6 +406,13 @@ impl World {
 
     fn new_config(&mut self, who: Who, ensemble: Ensemble, active: bool) {
         self.say(|| format!("{}: configuration {:x}, active {active}", id(who), ensemble.version));
+        if self.plan.shape.second_site {
+            // A promotion writes no configuration file.
+            if !self.book.ensembles.contains(&ensemble) {
+                self.book.ensembles.push(ensemble);
+            }
+            return;
+        }
         let known = self.book.ensembles.iter().any(|e| e.version == ensemble.version);
         if !known {
             self.book.ensembles.insert(0, ensemble.clone());

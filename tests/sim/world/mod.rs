@@ -14,6 +14,7 @@ mod injected;
 mod links;
 mod live;
 mod members;
+mod sites;
 mod wires;
 
 use crate::book::Book;
@@ -86,6 +87,8 @@ pub enum Event {
     Frame { wire: u64, body: Option<Vec<u8>> },
     /// A server's frames arrive. `last`: where its tree ended.
     Frames { wire: u64, bytes: Vec<u8>, close: bool, last: i64 },
+    /// The operator of a promotion does the next thing.
+    Operator,
     /// A fault begins.
     Fault(usize),
     /// A fault ends.
@@ -125,6 +128,7 @@ pub struct World {
     wires: BTreeMap<u64, Wire>,
     next_wire: u64,
     crowd: crowd::Crowd,
+    promotion: Option<sites::Promoting>,
     /// The network between clients and members, and the clients' dice.
     outside: Spread,
     book: Book,
@@ -151,7 +155,7 @@ fn settings(plan: &Plan) -> Settings {
     s.session.max_session_timeout = 20_000;
     s.storage.snap_count = plan.shape.snap_count;
     s.storage.pre_alloc_size = 4096;
-    s.quorum.reconfig_enabled = true;
+    s.quorum.reconfig_enabled = !plan.shape.second_site;
     s.auth.skip_acl = true;
     s
 }
@@ -207,6 +211,7 @@ impl World {
             wires: BTreeMap::new(),
             next_wire: 0,
             crowd: crowd::Crowd::default(),
+            promotion: None,
             outside: Spread::new(seed()),
             book: Book::new(members, ensemble, replica.epoch_end),
             history: History::new(replica.tree),
@@ -254,6 +259,7 @@ impl World {
             self.heap.at(crowd::BEGINS, Event::Crowd);
         }
         self.until(self.plan.length);
+        self.finish_promotion();
         self.live();
         self.summary.expired = self.watcher.expired.load(Ordering::Relaxed);
         if self.plan.shape.local {
@@ -311,6 +317,7 @@ impl World {
             Event::Worked { who, life } if self.alive(who, life) => self.drain(who),
             Event::Client { number } => self.client(number),
             Event::Crowd => self.crowd(),
+            Event::Operator => self.operate(),
             Event::Frame { wire, body } => self.frame(wire, body),
             Event::Frames { wire, bytes, close, last } => self.frames(wire, &bytes, close, last),
             Event::Fault(n) => self.fault(n),

@@ -3,6 +3,7 @@
 mod net;
 mod observers;
 mod reconfig;
+mod sites;
 
 use super::*;
 use crate::jute::Reader;

@@ -18,6 +18,7 @@ use crate::storage::log::iter::LogIter;
 use crate::storage::{Dirs, Room, Rules};
 use crate::types::LinkId;
 use crate::types::ServerRole;
+use crate::zab::sites::PromotionReport;
 use bytes::BytesMut;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -61,6 +62,9 @@ pub struct Room3 {
     pub ensemble: Ensemble,
     /// What the configuration files of each member say: active and proposed.
     pub files: BTreeMap<i64, (Ensemble, Option<Ensemble>)>,
+    /// Answers to promotions.
+    pub reports: Vec<PromotionReport>,
+    cut_off: Vec<i64>,
     next_accepted: u64,
     adjust: fn(&mut MemberConfig),
 }
@@ -80,7 +84,17 @@ impl Room3 {
         let now = Now { mono: Instant::from_millis(1), wall_ms: 1_700_000_000_000 };
         let (servers, disks) = (BTreeMap::new(), BTreeMap::new());
         let files = BTreeMap::new();
-        let mut room = Room3 { servers, disks, now, ensemble, files, next_accepted: 0, adjust };
+        let mut room = Room3 {
+            servers,
+            disks,
+            now,
+            ensemble,
+            files,
+            reports: Vec::new(),
+            cut_off: Vec::new(),
+            next_accepted: 0,
+            adjust,
+        };
         for id in all {
             room.start(id);
         }
@@ -142,6 +156,18 @@ impl Room3 {
         }
     }
 
+    /// Cuts these members off from the others; none heals the network.
+    pub fn cut_off(&mut self, ids: &[i64]) {
+        self.cut_off = ids.to_vec();
+        let ends = self.servers.iter().flat_map(|(id, s)| s.ends.values().map(|end| (*id, end.other)));
+        let cut: Vec<_> = ends.filter(|(id, other)| !self.reaches(*id, other.0)).collect();
+        cut.into_iter().for_each(|(_, other)| self.break_end(other));
+    }
+
+    fn reaches(&self, from: i64, to: i64) -> bool {
+        self.cut_off.contains(&from) == self.cut_off.contains(&to)
+    }
+
     fn break_end(&mut self, (id, link): (i64, LinkId)) {
         let Some(server) = self.servers.get_mut(&id) else { return };
         if server.ends.remove(&link).is_some() {
@@ -197,6 +223,8 @@ impl Room3 {
 
     fn carry(&mut self, id: i64, output: MemberOutput) {
         match output {
+            MemberOutput::Notify { to, .. } | MemberOutput::Heartbeat { to, .. }
+                if !self.reaches(id, to.0) => {}
             MemberOutput::Notify { to, note } => {
                 let mut bytes = Vec::new();
                 note.encode(&mut bytes);
@@ -207,6 +235,10 @@ impl Room3 {
                     _ => self.give(id, MemberInput::PeerLost(to)),
                 }
             }
+            MemberOutput::Heartbeat { to, heartbeat } => {
+                self.give(to.0, MemberInput::Heartbeat { from: ServerId(id), heartbeat });
+            }
+            MemberOutput::Promoted(report) => self.reports.push(report),
             MemberOutput::Dial { link, to, relay } => self.dial(id, link, to.0, relay),
             MemberOutput::Send { link, item } => self.send(id, link, item),
             MemberOutput::Hangup { link, .. } => {
@@ -245,9 +277,8 @@ impl Room3 {
     fn dial(&mut self, id: i64, link: LinkId, leader: i64, relay: bool) {
         self.next_accepted += 2;
         let accepted = LinkId(self.next_accepted);
-        let open = |s: &Server| {
-            !relay || (s.member.role() == ServerRole::Follower && s.roles.last().is_some_and(|r| r.serving))
-        };
+        let reaches = self.reaches(id, leader);
+        let open = |s: &Server| reaches && (!relay || s.member.status().serves_observers);
         match self.servers.get_mut(&leader).filter(|s| open(s)) {
             Some(server) => {
                 server.ends.insert(accepted, End { other: (id, link), ..End::default() });

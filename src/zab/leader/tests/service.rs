@@ -149,7 +149,7 @@ fn a_hand_over_that_fails_early_changes_nothing() {
     rig.packet(A, Packet::with(PacketKind::Request, Zxid(-1), request.encode()));
     let lost = rig.say(LeaderInput::LinkLost { link: A });
     assert_eq!(lost, ["2 asks 5", "kept: server.2 could not take over: its connection was lost"]);
-    assert!(!rig.leader.is_handing_over());
+    assert!(!rig.leader.is_paused());
 }
 
 #[test]

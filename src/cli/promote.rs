@@ -1,0 +1,98 @@
+//! `oxkeeper promote`: makes the site of the member that runs here the active one.
+//!
+//! # Invariants
+//!
+//! * The member decides ([`crate::zab::sites`]); this command asks once, and then only watches.
+//! * Ends with 0 when this site serves or a dry run finds no objection, with 1 when the member refused or the site does
+//!   not serve in time, with 2 when nobody could be asked.
+
+use std::path::PathBuf;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+
+use super::rescue;
+use crate::limits::{HEARTBEAT_TIMEOUT_MS, SWITCH_TIMEOUT_MS};
+use crate::zab::sites::{Promotion, PromotionReport, Verdict};
+
+const POLL: Duration = Duration::from_millis(50);
+
+/// The leader may still hand over while the end of the request is on its way there.
+const SWITCH_GIVEN_UP: Duration = Duration::from_millis(SWITCH_TIMEOUT_MS + HEARTBEAT_TIMEOUT_MS);
+
+/// Make this site the one that votes (root only, on one member of the standby site)
+///
+/// Prints the members, the most advanced copy and how much it may lack, and waits until this site
+/// serves. Make sure first that the other site is down, not only cut off. The server has to have
+/// the keys secondSite.servers and rescue.socket.
+#[derive(Debug, Clone, Args)]
+pub struct PromoteArgs {
+    /// The server's rescue.socket
+    #[arg(long, value_name = "PATH", default_value = "/run/oxkeeper/rescue.sock")]
+    socket: PathBuf,
+    /// Print the plan and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// The active site lives: it hands over, and no write is lost
+    #[arg(long, conflicts_with = "force")]
+    planned: bool,
+    /// Go on although the other site answers or may have newer data
+    #[arg(long)]
+    force: bool,
+    /// How long to wait until this site serves
+    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+    timeout: u32,
+}
+
+/// Runs `oxkeeper promote`; returns the exit code.
+pub fn run(args: &PromoteArgs) -> i32 {
+    rescue::print(promote(args))
+}
+
+fn promote(args: &PromoteArgs) -> Result<String, i32> {
+    let asked = Promotion { planned: args.planned, force: args.force, dry_run: args.dry_run };
+    let report = ask(args, asked)?;
+    report.findings.iter().for_each(|line| println!("{line}"));
+    match report.verdict {
+        Verdict::Refused(why) => Err(failed(&format!("refused: {why}"))),
+        Verdict::Serving => Ok("this site is the active one already".to_owned()),
+        Verdict::Possible => Ok("this site can be promoted; nothing was changed".to_owned()),
+        Verdict::UnderWay if args.dry_run => Ok("this site is about to serve".to_owned()),
+        Verdict::UnderWay => wait_until_serving(args),
+    }
+}
+
+fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
+    let begun = Instant::now();
+    loop {
+        sleep(POLL);
+        let why = match ask(args, Promotion { planned: args.planned, force: false, dry_run: true })?.verdict {
+            Verdict::Serving => {
+                return Ok(format!("this site serves after {:.1} s", begun.elapsed().as_secs_f64()));
+            }
+            Verdict::Possible if begun.elapsed() < SWITCH_GIVEN_UP => continue,
+            Verdict::Possible => {
+                return Err(failed(
+                    "the other site did not hand over and stays active: see its leader's log",
+                ));
+            }
+            Verdict::UnderWay => "its members are still electing or synchronising: see their logs".to_owned(),
+            // Members tell no position while they write the new generation.
+            Verdict::Refused(why) => why,
+        };
+        if begun.elapsed().as_secs() >= u64::from(args.timeout) {
+            return Err(failed(&format!("this site does not serve after {} s: {why}", args.timeout)));
+        }
+    }
+}
+
+fn ask(args: &PromoteArgs, asked: Promotion) -> Result<PromotionReport, i32> {
+    let answer = rescue::ask("promote", &args.socket, &format!("promote {}", serde_json::json!(asked)))?;
+    serde_json::from_str(&answer).map_err(|e| failed(&format!("the server's answer cannot be read: {e}")))
+}
+
+fn failed(why: &str) -> i32 {
+    eprintln!("oxkeeper promote: {why}");
+    1
+}

@@ -1,0 +1,99 @@
+//! The bandwidth limit of links to the other site.
+//!
+//! # Invariants
+//!
+//! * All links of one [`Bandwidth`] share it. Each is ahead of the rate by one burst at most.
+//! * A link below its limit never waits.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::io::AsyncWrite;
+use tokio::time::{Instant, Sleep, sleep};
+
+use crate::limits::BANDWIDTH_BURST_MS;
+
+const BURST: Duration = Duration::from_millis(BANDWIDTH_BURST_MS);
+
+/// A rate that several links share.
+pub struct Bandwidth {
+    bytes_a_second: u64,
+    /// When all that was written has left, at that rate.
+    free_at: Mutex<Instant>,
+}
+
+impl Bandwidth {
+    pub fn new(bytes_a_second: u64) -> Bandwidth {
+        Bandwidth { bytes_a_second, free_at: Mutex::new(Instant::now()) }
+    }
+
+    fn burst_bytes(&self) -> usize {
+        usize::try_from(self.bytes_a_second * BANDWIDTH_BURST_MS / 1000).unwrap_or(usize::MAX).max(1)
+    }
+
+    /// Counts written bytes. Returns until when their writer has to wait, if it has to.
+    fn charge(&self, bytes: usize) -> Option<Instant> {
+        let (now, mut free_at) = (Instant::now(), self.free_at.lock());
+        *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 / self.bytes_a_second as f64);
+        (*free_at > now + BURST).then(|| *free_at - BURST)
+    }
+}
+
+/// A writer that keeps to a [`Bandwidth`].
+pub struct Limited<W> {
+    writer: W,
+    bandwidth: Arc<Bandwidth>,
+    /// Made once, because threads outside of the runtime write as well.
+    timer: Pin<Box<Sleep>>,
+    waits: bool,
+}
+
+impl<W> Limited<W> {
+    pub fn new(writer: W, bandwidth: Arc<Bandwidth>) -> Limited<W> {
+        Limited { writer, bandwidth, timer: Box::pin(sleep(Duration::ZERO)), waits: false }
+    }
+}
+
+impl<W: AsyncWrite + Unpin> AsyncWrite for Limited<W> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        if self.waits {
+            ready!(self.timer.as_mut().poll(cx));
+            self.waits = false;
+        }
+        let burst = &bytes[..bytes.len().min(self.bandwidth.burst_bytes())];
+        let written = ready!(Pin::new(&mut self.writer).poll_write(cx, burst))?;
+        if let Some(until) = self.bandwidth.charge(written) {
+            self.timer.as_mut().reset(until);
+            self.waits = true;
+        }
+        Poll::Ready(Ok(written))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.writer).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.writer).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::AsyncWriteExt as _;
+
+    #[tokio::test]
+    async fn two_links_share_the_rate_and_lose_nothing() {
+        let (begun, bandwidth) = (Instant::now(), Arc::new(Bandwidth::new(1_000_000)));
+        let bytes: Vec<u8> = (0..=250).cycle().take(150_000).collect();
+        let [mut a, mut b] = [(); 2].map(|()| Limited::new(Vec::new(), Arc::clone(&bandwidth)));
+        tokio::try_join!(a.write_all(&bytes), b.write_all(&bytes)).unwrap();
+        assert!(a.writer == bytes && b.writer == bytes);
+        assert!(begun.elapsed() >= Duration::from_millis(300) - 3 * BURST);
+    }
+}

@@ -1,0 +1,141 @@
+//! What the members of an ensemble with two sites tell each other over their election connections.
+//!
+//! ```text
+//! "OXS1"   flags (4)   generation (4)   epoch (4)   last zxid (8)   floor (8)   lag: ms (4), transactions (4)
+//! ```
+//!
+//! # Invariants
+//!
+//! * A heartbeat has the length of a notification of ZooKeeper 3.4 and a state that does not exist. Servers that do
+//!   not know it ignore it.
+//! * It holds no time of day: the clocks of the sites may differ by any amount.
+
+use crate::jute::{Reader, Writer};
+use crate::types::{Generation, Zxid};
+
+const MARKER: &[u8] = b"OXS1";
+
+/// Stands for a value that is absent.
+const NONE: i32 = -1;
+
+/// How far a member's durable copy goes. The order is that of votes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Position {
+    /// `currentEpoch`.
+    pub epoch: u32,
+    /// The end of the log.
+    pub last: Zxid,
+}
+
+/// How far a member was behind the leader when it heard of it last.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Lag {
+    /// Writes of so many milliseconds were missing.
+    pub millis: u32,
+    /// So many transactions were missing.
+    pub transactions: u32,
+}
+
+/// The state of one member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Heartbeat {
+    /// The newest one that the member has heard of.
+    pub generation: Generation,
+    /// `None` without a copy that it trusts, and until the generation is durable there.
+    pub position: Option<Position>,
+    /// The first leader of the generation must hold this transaction. `None` until the generation is confirmed.
+    pub floor: Option<Zxid>,
+    /// `None` if it has not been level with a leader since its start.
+    pub lag: Option<Lag>,
+    /// It serves clients, as the leader or under one.
+    pub serves: bool,
+    /// It is the established leader.
+    pub leads: bool,
+    /// It learns from the leader itself, not through another member.
+    pub direct: bool,
+    /// A member of the active site answers there.
+    pub hears_active: bool,
+    /// An operator has asked it for a planned switch.
+    pub wants_switch: bool,
+}
+
+impl Heartbeat {
+    /// Writes it, without a length in front.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        let number = |n: u32| i32::try_from(n).unwrap_or(i32::MAX);
+        let flags = [self.serves, self.leads, self.direct, self.hears_active, self.wants_switch];
+        let mut w = Writer::new(out);
+        w.raw(MARKER);
+        w.i32(flags.into_iter().enumerate().map(|(bit, set)| i32::from(set) << bit).sum());
+        w.i32(number(self.generation.number()));
+        w.i32(self.position.map_or(NONE, |position| number(position.epoch)));
+        w.i64(self.position.map_or(NONE.into(), |position| position.last.0));
+        w.i64(self.floor.map_or(NONE.into(), |floor| floor.0));
+        w.i32(self.lag.map_or(NONE, |lag| number(lag.millis)));
+        w.i32(self.lag.map_or(NONE, |lag| number(lag.transactions)));
+    }
+
+    /// `None` if the bytes are no heartbeat.
+    pub fn decode(bytes: &[u8]) -> Option<Heartbeat> {
+        let mut r = Reader::new(bytes.strip_prefix(MARKER)?);
+        let number = |n: i32| u32::try_from(n).ok();
+        let zxid = |n: i64| (n >= 0).then_some(Zxid(n));
+        let flags = r.i32().ok()?;
+        let [serves, leads, direct, hears_active, wants_switch] =
+            std::array::from_fn(|bit| flags >> bit & 1 == 1);
+        let generation = Generation::new(number(r.i32().ok()?)?)?;
+        let position = number(r.i32().ok()?).zip(zxid(r.i64().ok()?));
+        let floor = zxid(r.i64().ok()?);
+        let lag = number(r.i32().ok()?).zip(number(r.i32().ok()?));
+        Some(Heartbeat {
+            generation,
+            position: position.map(|(epoch, last)| Position { epoch, last }),
+            floor,
+            lag: lag.map(|(millis, transactions)| Lag { millis, transactions }),
+            serves,
+            leads,
+            direct,
+            hears_active,
+            wants_switch,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::Notification;
+
+    fn bytes(heartbeat: &Heartbeat) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        heartbeat.encode(&mut bytes);
+        bytes
+    }
+
+    #[test]
+    fn it_is_read_back_and_is_no_notification() {
+        let full = Heartbeat {
+            generation: Generation::of(7 << 20),
+            position: Some(Position { epoch: 9, last: Zxid::new(9, 3) }),
+            floor: Some(Zxid::ZERO),
+            lag: Some(Lag { millis: 40, transactions: 2 }),
+            serves: true,
+            wants_switch: true,
+            ..Heartbeat::default()
+        };
+        for heartbeat in [Heartbeat::default(), full] {
+            assert_eq!(Heartbeat::decode(&bytes(&heartbeat)), Some(heartbeat));
+            assert_eq!(Notification::decode(&bytes(&heartbeat)), Ok(None));
+        }
+    }
+
+    #[test]
+    fn a_cut_one_and_an_impossible_generation_are_refused() {
+        let mut bytes = bytes(&Heartbeat::default());
+        assert!((0..bytes.len()).all(|len| Heartbeat::decode(&bytes[..len]).is_none()));
+        for generation in [2048, -1i32] {
+            bytes[8..12].copy_from_slice(&generation.to_be_bytes());
+            assert_eq!(Heartbeat::decode(&bytes), None);
+        }
+    }
+}

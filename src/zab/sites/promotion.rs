@@ -1,0 +1,198 @@
+//! `oxkeeper promote` as a member decides it: what it finds, and whether its site becomes the active one.
+//!
+//! # Invariants
+//!
+//! * A dry run and a refusal change nothing.
+//! * Nothing promotes a site of which no majority answers with data: it could not elect a leader.
+//! * Asking again is harmless.
+
+use super::{HEARTBEAT_TIMEOUT, Sites};
+use crate::limits::{HEARTBEAT_MS, SWITCH_LAG_MS, SWITCH_TIMEOUT_MS};
+use crate::peer::{Heartbeat, Position};
+use crate::types::{Generation, Instant, ServerId};
+use crate::zab::Quorum;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// What an operator asks for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Promotion {
+    /// The active site lives and hands over.
+    pub planned: bool,
+    /// The operator knows that the other site does not serve, or gives up what it alone has.
+    pub force: bool,
+    /// Only report.
+    pub dry_run: bool,
+}
+
+/// What became of a [`Promotion`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Verdict {
+    /// This site is the active one, and its leader serves.
+    Serving,
+    /// This site is about to serve.
+    UnderWay,
+    /// A dry run found no objection.
+    Possible,
+    /// Why not, with the cure.
+    Refused(String),
+}
+
+/// The answer to a [`Promotion`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PromotionReport {
+    /// The members, the most advanced copy and what it may lack: one line each.
+    pub findings: Vec<String>,
+    /// The decision.
+    pub verdict: Verdict,
+}
+
+impl PromotionReport {
+    /// A refusal before anything was looked at.
+    pub fn refused(why: &str) -> PromotionReport {
+        PromotionReport { findings: Vec::new(), verdict: Verdict::Refused(why.to_owned()) }
+    }
+}
+
+impl Sites {
+    /// Makes this member's site the active one, unless something speaks against it.
+    pub fn promote(&mut self, asked: Promotion, now: Instant) -> PromotionReport {
+        let Some(site) = self.quorums.iter().find(|site| site.votes(self.me)) else {
+            return PromotionReport::refused(
+                "this observer belongs to neither site: run it on a member of the standby site",
+            );
+        };
+        let mut findings = self.describe_members();
+        let best =
+            self.most_advanced(site).filter(|_| self.majority(site, |member| member.position.is_some()));
+        if let Some((position, holder)) = best.filter(|_| self.stands_by()) {
+            findings.push(format!("the most advanced copy is that of {holder}, up to {}", position.last));
+            findings.extend(self.describe_loss(asked, holder, now));
+        }
+        let verdict = match best {
+            _ if !self.stands_by() && self.has_leader() => Ok(Verdict::Serving),
+            None => Err("no majority of this site answers with data: start its members"),
+            Some((best, _)) if !self.stands_by() => self.resume(asked, best),
+            Some(_) if asked.planned => self.ask_for_switch(asked, now),
+            Some((best, _)) => self.take_over(asked, best, now),
+        };
+        PromotionReport { findings, verdict: verdict.unwrap_or_else(|why| Verdict::Refused(why.to_owned())) }
+    }
+
+    /// This site has the votes already, and no leader.
+    fn resume(&mut self, asked: Promotion, best: Position) -> Result<Verdict, &'static str> {
+        if self.may_lead(best) {
+            return Ok(Verdict::UnderWay);
+        }
+        if !asked.force {
+            return Err(match self.floor {
+                None => {
+                    "this site has the votes, but the other one does not answer and may have been promoted: \
+                     restore the connection, or add --force if you know that it was not"
+                }
+                Some(_) => {
+                    "no member here has the newest transactions: start the missing ones, or add --force to give them up"
+                }
+            });
+        }
+        Ok(unless_dry(asked, || self.confirm(best.last)))
+    }
+
+    fn ask_for_switch(&mut self, asked: Promotion, now: Instant) -> Result<Verdict, &'static str> {
+        self.next_generation()?;
+        if self.wants_switch() {
+            return Ok(Verdict::UnderWay);
+        }
+        if !self.has_leader() {
+            return Err("no leader of the active site answers: if that site is gone, leave --planned out");
+        }
+        let near = |member: &Heartbeat| {
+            member.serves && member.lag.is_some_and(|lag| u64::from(lag.millis) <= SWITCH_LAG_MS)
+        };
+        if !self.majority(self.standby(), near) {
+            return Err("this site lags too far behind for a short pause of writes: let it catch up first");
+        }
+        Ok(unless_dry(asked, || self.switch_until = Some(now + Duration::from_millis(SWITCH_TIMEOUT_MS))))
+    }
+
+    fn take_over(&mut self, asked: Promotion, best: Position, now: Instant) -> Result<Verdict, &'static str> {
+        let next = self.next_generation()?;
+        let objections = [
+            (
+                self.of(self.standby()).any(|(_, member)| member.hears_active),
+                "the active site still answers: add --planned to switch without a loss, or --force",
+            ),
+            (
+                now.since(self.entered) < HEARTBEAT_TIMEOUT && self.lag.last_contact().is_none(),
+                "this member has not had the time to hear the active site: try again in some seconds",
+            ),
+            (
+                Generation::of(best.epoch) < self.generation,
+                "this site has learned nothing since the last promotion: add --force to give up all writes since then",
+            ),
+        ];
+        if let Some((_, why)) = objections.into_iter().find(|(applies, _)| *applies && !asked.force) {
+            return Err(why);
+        }
+        Ok(unless_dry(asked, || {
+            self.enter(next, now);
+            self.confirm(best.last);
+        }))
+    }
+
+    fn next_generation(&self) -> Result<Generation, &'static str> {
+        self.generation.next().ok_or("the epochs are used up: copy the tree into a new ensemble")
+    }
+
+    fn describe_members(&self) -> Vec<String> {
+        let line = |site: &Quorum, name: &str, id: ServerId| {
+            let heartbeat = self.of(site).find(|(member, _)| *member == id).map(|(_, heartbeat)| *heartbeat);
+            let state = match heartbeat {
+                None => "does not answer".to_owned(),
+                Some(Heartbeat { position: None, .. }) => "has no data that it may trust".to_owned(),
+                Some(Heartbeat { position: Some(position), leads: true, .. }) => {
+                    format!("leads, up to {}", position.last)
+                }
+                Some(Heartbeat { position: Some(position), .. }) => format!("up to {}", position.last),
+            };
+            format!("{id} ({name} site): {state}")
+        };
+        let sites = [(self.active(), "active"), (self.standby(), "standby")];
+        sites
+            .into_iter()
+            .flat_map(|(site, name)| site.voters().iter().map(move |id| line(site, name, *id)))
+            .collect()
+    }
+
+    fn describe_loss(&self, asked: Promotion, holder: ServerId, now: Instant) -> Vec<String> {
+        if asked.planned {
+            return vec!["no write is lost: the leader holds writes back until this site has all".to_owned()];
+        }
+        let lag = self.members.get(&holder).and_then(|(heartbeat, _)| heartbeat.lag);
+        let mut lines = vec![match lag {
+            Some(lag) => {
+                // The leader went on for up to one interval after its last heartbeat.
+                let missing = Duration::from_millis(u64::from(lag.millis) + HEARTBEAT_MS).as_secs_f64();
+                format!(
+                    "writes of {missing:.2} s may be missing, and those that were on the way between the sites"
+                )
+            }
+            None => {
+                "how much is missing is not known: that member has not caught up since its start".to_owned()
+            }
+        }];
+        if let Some(contact) = self.lag.last_contact().filter(|_| !self.has_leader()) {
+            let silent = now.since(contact).as_secs_f64();
+            lines.push(format!("the leader was last heard {silent:.1} s ago: if it is only cut off, its writes since then are missing too"));
+        }
+        lines
+    }
+}
+
+fn unless_dry(asked: Promotion, act: impl FnOnce()) -> Verdict {
+    if asked.dry_run {
+        return Verdict::Possible;
+    }
+    act();
+    Verdict::UnderWay
+}

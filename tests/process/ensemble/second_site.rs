@@ -1,0 +1,258 @@
+//! Two sites of three with 20 ms between them: `oxkeeper promote`, the way back, and the link between the sites.
+
+use std::ops::RangeInclusive;
+use std::time::{Duration, Instant};
+
+use oxkeeper::client::{Blocking, ClientConfig};
+use oxkeeper::storage::Rules;
+use oxkeeper::types::{Acl, CreateMode, Generation, Zxid};
+use rustix::process::Signal;
+
+use super::wan::Wan;
+use super::{LoadedGroup, plan, rounds, shape, turn};
+use crate::harness::group::SETTLE;
+use crate::harness::history::{Act, Op, now};
+use crate::harness::load::{By, Shape};
+use crate::harness::site::available;
+use crate::harness::state::State;
+use crate::harness::{Group, Plan, Security};
+use crate::need;
+use crate::support::{Kind, ox, ports, process};
+
+/// The members that vote in a generation.
+fn site(generation: usize) -> RangeInclusive<u64> {
+    if generation.is_multiple_of(2) { 1..=3 } else { 4..=6 }
+}
+
+fn start(security: Security, more: &[&str]) -> (Group, Wan) {
+    let mut plan = Plan { observers: vec![Kind::Oxkeeper; 3], own_addresses: true, security, ..plan() };
+    let lines = [
+        "secondSite.servers=4,5,6",
+        "rescue.socket={home}/rescue.sock",
+        &format!("observerMasterPort={}", ports::free()),
+        // Calls of the other site come from the address of the relay.
+        "ssl.quorum.clientHostnameVerification=false",
+    ];
+    plan.lines.extend(lines.iter().chain(more).map(|line| (*line).to_owned()));
+    let (mut group, wan) = (Group::new(&plan).unwrap_or_else(|why| panic!("{why}")), Wan::new());
+    for id in group.ids() {
+        let member = group.member(id);
+        let [quorum, election] = member.peer_ports().map(|port| wan.relay(&member.host, port));
+        let role = if member.observer { "observer" } else { "participant" };
+        let line = format!("server.{id}={}:{quorum}:{election}:{role}", member.host);
+        site(usize::from(!member.observer)).for_each(|other| group.member(other).lines.push(line.clone()));
+    }
+    launch(&mut group, 1..=6);
+    (group, wan)
+}
+
+fn launch(group: &mut Group, mut ids: RangeInclusive<u64>) {
+    ids.try_for_each(|id| group.launch(id))
+        .and_then(|()| group.wait_all())
+        .unwrap_or_else(|why| panic!("{why}"));
+}
+
+fn start_loaded() -> (LoadedGroup, Wan) {
+    let (group, wan) = start(Security::FULL, &[]);
+    let shape = Shape { clients: 6, pause: Duration::from_millis(20), ..shape() };
+    let load = group.load(By::Rust, &shape).unwrap_or_else(|why| panic!("{why}"));
+    (LoadedGroup { group, load, moments: Vec::new() }, wan)
+}
+
+fn run(words: &[&str]) -> (Option<i32>, String) {
+    let (status, said) = process::run(ox::command(words), None, SETTLE).expect("it ends");
+    (status.code(), said)
+}
+
+fn promote(group: &mut Group, at: u64, flags: &[&str]) -> (Option<i32>, String) {
+    let socket = group.member(at).home().join("rescue.sock").display().to_string();
+    run(&[&["promote", "--socket", &socket], flags].concat())
+}
+
+#[track_caller]
+fn wait_until(group: &mut Group, what: &str, mut holds: impl FnMut(&mut Group) -> bool) {
+    let deadline = Instant::now() + SETTLE;
+    while !holds(group) {
+        assert!(Instant::now() < deadline, "not within {SETTLE:?}: {what}\n{}", group.logs());
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// Promotes as soon as a dry run has no objection; what the command printed.
+fn promote_when_possible(group: &mut Group, at: u64, flags: &[&str]) -> String {
+    let dry = [flags, &["--dry-run"]].concat();
+    wait_until(group, "no objection", |group| promote(group, at, &dry).0 == Some(0));
+    let (code, said) = promote(group, at, flags);
+    assert_eq!(code, Some(0), "{said}\n{}", group.logs());
+    said
+}
+
+/// A figure of `mntr`; those that are zero may be left out there.
+fn figure(group: &mut Group, of: u64, name: &str) -> u64 {
+    let answer = group.member(of).ask("mntr").unwrap_or_default();
+    answer.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap_or(0)
+}
+
+fn spread(mut seconds: Vec<f64>) -> String {
+    seconds.sort_by(f64::total_cmp);
+    format!("median {:.3} s, at most {:.3} s", seconds[seconds.len() / 2], seconds[seconds.len() - 1])
+}
+
+#[test]
+fn ensemble_a_planned_switch_of_sites_loses_nothing() {
+    let _turn = turn();
+    need!("ensemble: Kerberos", available());
+    let (mut loaded, _wan) = start_loaded();
+    wait_until(&mut loaded.group, "a refusal", |group| {
+        let (code, said) = promote(group, 4, &[]);
+        assert_eq!(code, Some(1), "{said}");
+        said.contains("still answers")
+    });
+    let mut took = Vec::new();
+    for generation in 1..=rounds(2, 50) {
+        let said = promote_when_possible(
+            &mut loaded.group,
+            site(generation).start() + generation as u64 % 3,
+            &["--planned"],
+        );
+        took.push(word_after(&said, "serves after ").parse().expect("seconds"));
+        loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+        assert!(site(generation).contains(&loaded.leader()));
+        loaded.progress();
+    }
+    println!("{} planned switches; until the other site serves: {}", took.len(), spread(took));
+    loaded.finish(0);
+}
+
+fn word_after<'a>(text: &'a str, before: &str) -> &'a str {
+    let word = text.rsplit_once(before).and_then(|(_, rest)| rest.split_whitespace().next());
+    word.unwrap_or_else(|| panic!("no {before:?} in {text}"))
+}
+
+/// What the loss of a site cost.
+struct Loss {
+    /// The promoted site had everything up to here.
+    kept: Zxid,
+    /// Seconds of writes that the command said may be missing.
+    told: f64,
+    /// Seconds from the loss until the other site served.
+    outage: f64,
+    at: u64,
+}
+
+impl Loss {
+    fn took(&self, op: &Op) -> bool {
+        op.zxid > self.kept.0 && Generation::of(Zxid(op.zxid).epoch()) == Generation::of(self.kept.epoch())
+    }
+}
+
+/// Kills the site of the generation before, promotes the other one, and lets the old one come back.
+fn lose_site(loaded: &mut LoadedGroup, wan: &Wan, generation: usize) -> Loss {
+    let (old, new, leader) = (site(generation - 1), site(generation), loaded.leader());
+    let group = &mut loaded.group;
+    let caught_up =
+        |group: &mut Group| promote(group, *new.start(), &["--planned", "--dry-run"]).0 == Some(0);
+    wait_until(group, "the standby site catches up", caught_up);
+    // Each member needs a heartbeat to know its lag.
+    std::thread::sleep(Duration::from_millis(600));
+    let (at, begun) = (now(), Instant::now());
+    wan.cut(true);
+    old.clone().for_each(|id| group.member(id).signal(Signal::KILL));
+    old.clone().for_each(|id| group.member(id).kill());
+    let said = promote_when_possible(group, new.start() + generation as u64 % 3, &[]);
+    let outage = begun.elapsed().as_secs_f64();
+    let kept = Zxid(i64::from_str_radix(word_after(&said, ", up to 0x"), 16).expect("a zxid"));
+    loaded.progress();
+
+    let group = &mut loaded.group;
+    let data = group.member(leader).data_dir().to_path_buf();
+    let before = State::read_by(&data, &Rules::default()).expect("its files").last();
+    wan.cut(false);
+    launch(group, old);
+    assert!(new.contains(&loaded.leader()));
+    if before.values().any(|znode| znode.mzxid > kept.0) {
+        let aside = data.join(format!("before-promotion-{generation}"));
+        assert_eq!(State::read_by(&aside, &Rules::default()).expect("the old history").last(), before);
+    }
+    Loss { kept, told: word_after(&said, "writes of ").parse().expect("seconds"), outage, at }
+}
+
+#[test]
+fn ensemble_the_standby_site_takes_over_and_the_lost_one_comes_back() {
+    let _turn = turn();
+    need!("ensemble: Kerberos", available());
+    let (mut loaded, wan) = start_loaded();
+    let losses: Vec<Loss> =
+        (1..=rounds(2, 50)).map(|generation| lose_site(&mut loaded, &wan, generation)).collect();
+    let LoadedGroup { mut group, load, .. } = loaded;
+    let mut history = load.stop().unwrap_or_else(|why| panic!("{why}\n{}", group.logs()));
+    let missing = |loss: &Loss| {
+        let first =
+            history.0.iter().filter(|op| op.act != Act::Get && loss.took(op)).filter_map(|op| op.end).min();
+        first.map_or(0.0, |acknowledged| loss.at.saturating_sub(acknowledged) as f64 / 1e9)
+    };
+    println!("writes missing: {}", spread(losses.iter().map(missing).collect()));
+    println!("told as missing: {}", spread(losses.iter().map(|loss| loss.told).collect()));
+    println!("until the other site serves: {}", spread(losses.iter().map(|loss| loss.outage).collect()));
+    // All that lies before the points that the command has named must be there, in one order.
+    let acknowledged = history.acknowledged();
+    history.0.retain(|op| !losses.iter().any(|loss| loss.took(op)));
+    println!(
+        "{} sites lost, and {} of {acknowledged} writes",
+        losses.len(),
+        acknowledged - history.acknowledged()
+    );
+    let (faults, _) = group.finish(&history).unwrap_or_else(|why| panic!("{why}"));
+    assert!(faults.is_empty(), "{}\n{}", faults.join("\n"), group.logs());
+    assert_eq!(history.expired(), 0, "sessions go on");
+}
+
+fn session(group: &mut Group, at: u64) -> Blocking {
+    Blocking::connect(ClientConfig::new(&group.member(at).address()).expect("an address"))
+        .expect("a session")
+        .0
+}
+
+fn create(session: &Blocking, path: &str, bytes: usize) {
+    let (data, open) = (vec![b'x'; bytes], [Acl::open()]);
+    session.wait(session.client().create(path, Some(&data), &open, CreateMode::Persistent)).expect("created");
+}
+
+#[test]
+fn ensemble_the_link_between_sites_is_limited_and_resumes_from_the_log() {
+    let _turn = turn();
+    let (mut group, wan) =
+        start(Security::PLAIN, &["secondSite.bandwidth=8", "snapshotSizeFactor=1", "snapCount=400"]);
+    let writer = session(&mut group, 1);
+    let (carried, begun) = (wan.carried(), Instant::now());
+    (0..30).for_each(|n| create(&writer, &format!("/large{n}"), 100_000));
+    wait_until(&mut group, "a lag", |group| figure(group, 6, "zk_oxkeeper_site_lag_transactions") > 0);
+    group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    assert!(begun.elapsed() > Duration::from_millis(2900), "3 MB at 8 Mbit/s");
+    assert!(wan.carried() - carried < 6_000_000, "each transaction crosses once");
+
+    // More than the leader keeps in memory.
+    site(1).for_each(|id| group.member(id).kill());
+    (0..700).for_each(|n| create(&writer, &format!("/small{n}"), 10));
+    wait_until(&mut group, "three are away", |group| figure(group, 1, "zk_oxkeeper_site_standby_away") == 3);
+    let carried = wan.carried();
+    launch(&mut group, site(1));
+    group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    assert!(wan.carried() - carried < 3_000_000, "no snapshot crosses");
+}
+
+#[test]
+fn ensemble_a_site_that_was_only_cut_off_keeps_its_writes_for_diff() {
+    let _turn = turn();
+    let (mut group, wan) = start(Security::PLAIN, &[]);
+    create(&session(&mut group, 4), "/both", 1);
+    wan.cut(true);
+    create(&session(&mut group, 1), "/only-here", 1);
+    promote_when_possible(&mut group, 5, &[]);
+    wan.cut(false);
+    let aside = group.member(1).data_dir().join("before-promotion-1");
+    wait_until(&mut group, "the old site follows", |_| aside.join("README").exists());
+    group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    let (code, said) = run(&["diff", &aside.display().to_string(), &group.member(1).address()]);
+    assert!(code == Some(1) && said.contains("< /only-here") && !said.contains("/both"), "{said}");
+}

@@ -1,0 +1,47 @@
+//! Two sites: planned switches and losses of a whole site, among the faults of any other run.
+//!
+//! # Invariants
+//!
+//! * All checkers are on, and in the end the members of both sites serve the same history.
+
+use crate::faults::{Fault, What};
+use crate::heap::{MS, SECOND};
+use crate::outcome::{Summary, number};
+use crate::plan::Plan;
+use crate::runs::{report, run};
+use oxkeeper::driver::Spread;
+
+/// Gives a plan a second site, and up to four promotions.
+pub fn two_sites(plan: &mut Plan) {
+    let shape = &mut plan.shape;
+    (shape.voters, shape.observers, shape.second_site, shape.reconfigures) = (3, 3, true, false);
+    let mut faults = plan.schedule();
+    // The world knows which disk it can spare only as long as the voters stay the same.
+    faults.retain(|fault| !matches!(fault.what, What::Wipe { .. } | What::Flip { .. }));
+    let mut rng = Spread::new(plan.seed ^ 0x517e);
+    for n in 0..4 {
+        let what = if rng.below(2) == 0 { What::SwitchSites } else { What::LoseSite };
+        let at = (4 + 25 * n) * SECOND + rng.below(10_000) * MS;
+        faults.push(Fault { at, lasts: rng.below(8000) * MS, what });
+    }
+    plan.faults = Some(faults);
+}
+
+#[test]
+fn promotions_keep_one_history() {
+    let mut total = Summary::default();
+    let (from, seeds) =
+        (number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64, number("OXKEEPER_SIM_SITES").unwrap_or(20) as u64);
+    for seed in from..from + seeds {
+        let mut plan = Plan { print: std::env::var_os("OXKEEPER_SIM_PRINT").is_some(), ..Plan::of(seed) };
+        two_sites(&mut plan);
+        let replay = format!(
+            "with two sites: OXKEEPER_SIM_PRINT=1 OXKEEPER_SIM_FROM={seed} cargo test --test sim sites::"
+        );
+        let outcome = run(&plan);
+        plan.print = false;
+        total.add(&outcome.unwrap_or_else(|what| panic!("{}\n{replay}", report(&plan, &what))));
+    }
+    println!("{seeds} seeds: {total:?}");
+    assert!(total.promotions >= seeds && total.lost_with_sites > 0, "too little happened: {total:?}");
+}
