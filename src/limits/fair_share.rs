@@ -10,11 +10,12 @@ pub const BURST_MS: u64 = 1000;
 /// of any session, so that its client does not take the server for dead.
 pub const LONGEST_DELAY_MS: u64 = 1000;
 
-/// Requests of one connection that wait at most. Behind them nothing is read.
-pub const DELAYED_REQUESTS: usize = 100;
-
-/// Their bytes.
+/// Memory for the requests of one connection that wait, bytes. Past it further ones are refused, so that the connection
+/// is still read and its pings are seen.
 pub const DELAYED_BYTES: usize = 1 << 20;
+
+/// The same with the refusals that wait for their place, without their data: some 30,000. Past it nothing is read.
+pub const DELAYED_AND_REFUSED_BYTES: usize = 4 << 20;
 
 /// Requests of one connection that go on in one step.
 pub const RELEASED_AT_ONCE: usize = 64;

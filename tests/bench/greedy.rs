@@ -9,6 +9,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -21,40 +22,53 @@ use crate::servers::{self, Kind, Programs};
 use crate::session::{SESSION_MS, Session};
 use crate::wire::{self, op};
 
-/// Writes a second that the limit allows: a share that nobody notices.
+/// Writes a second that the limit allows, and that the client asks for.
 const ALLOWED: usize = 100;
-/// Writes a second that the client asks for, and the bytes of each: without a limit the log has no rest.
 const ASKED: usize = 10 * ALLOWED;
-const SIZE: usize = 50_000;
+/// Bytes of each write in the row: without a limit the log has no rest. And those of a usual write, for comparison.
+const LARGE: usize = 50_000;
+const USUAL: usize = 1000;
 /// Its connections, and how often each sends a block.
 const CONNS: usize = 4;
 const BLOCKS: usize = 50;
 /// Gets a second of the others.
 const RATE: u32 = 2000;
 
-/// Runs the row: with the limit, and without it for comparison.
+/// Runs the row. Beside it stand a client without a limit, and one that keeps to the limit by itself: no limit does better.
 pub fn run(programs: &Programs, kind: Kind, quick: bool) -> io::Result<Seen> {
     // The greedy client comes from an address that no other has.
     let limit = format!("limit.greedy.who=ip:127.0.1.1\nlimit.greedy.writes={ALLOWED}\n");
     let length = Duration::from_secs(if quick { 5 } else { 15 });
-    let free = others(programs, kind, "", length)?;
-    let limited = others(programs, kind, &limit, length)?;
-    println!(
-        "  {} get p99 beside {ASKED} writes/s over calm: {free:.2} without a limit, {limited:.2} with one of {ALLOWED}",
-        kind.name()
-    );
-    Ok(Seen::one(limited))
+    let of_size = |size| -> io::Result<f64> {
+        let free = others(programs, kind, "", (ASKED, size), length)?;
+        let modest = others(programs, kind, "", (ALLOWED, size), length)?;
+        let limited = others(programs, kind, &limit, (ASKED, size), length)?;
+        println!(
+            "  {} get p99 over calm beside {ASKED} writes/s of {size} bytes: {free:.2} without a limit, {limited:.2} with \
+             one of {ALLOWED}; beside {ALLOWED} writes/s: {modest:.2}",
+            kind.name()
+        );
+        Ok(limited)
+    };
+    of_size(USUAL)?;
+    of_size(LARGE).map(Seen::one)
 }
 
-/// The p99 of the others beside the greedy client, over their calm one.
-fn others(programs: &Programs, kind: Kind, cfg: &str, length: Duration) -> io::Result<f64> {
+/// The p99 of the others beside a client with so many writes a second of this size, over their calm one.
+fn others(
+    programs: &Programs,
+    kind: Kind,
+    cfg: &str,
+    (rate, size): (usize, usize),
+    length: Duration,
+) -> io::Result<f64> {
     let server = servers::start_with(programs, kind, cfg, &[])?;
     scenes::prepare(server.addr)?;
     let opened: io::Result<Vec<Session>> = (0..16).map(|_| Session::open(server.addr)).collect();
     let mut sessions = opened?;
     let calm = measure(server.pid(), &mut sessions, length)?.steady_p99();
     let mut greedy = Command::new(std::env::current_exe()?)
-        .args(["--greedy", &server.addr.to_string()])
+        .args(["--greedy", &server.addr.to_string(), &rate.to_string(), &size.to_string()])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()?;
@@ -65,8 +79,9 @@ fn others(programs: &Programs, kind: Kind, cfg: &str, length: Duration) -> io::R
     let mut told = String::new();
     says.read_to_string(&mut told)?;
     greedy.wait()?;
-    print!("  {} {told}", kind.name());
-    Ok(beside?.steady_p99() / calm)
+    let beside = beside?.steady_p99();
+    print!("  {} p99 {calm:.0} µs calm, {beside:.0} µs beside the {told}", kind.name());
+    Ok(beside / calm)
 }
 
 fn measure(pid: u32, sessions: &mut [Session], length: Duration) -> io::Result<Outcome> {
@@ -77,43 +92,61 @@ fn measure(pid: u32, sessions: &mut [Session], length: Duration) -> io::Result<O
 }
 
 /// The greedy client: writes until its standard input ends.
-pub fn greedy(address: &str) -> io::Result<()> {
+pub fn greedy(address: &str, rate: &str, size: &str) -> io::Result<()> {
+    let (rate, size) = (rate.parse().map_err(io::Error::other)?, size.parse().map_err(io::Error::other)?);
     let address: SocketAddr = address.parse().map_err(|_| io::Error::other("--greedy needs an address"))?;
     let sessions = crowd::open(&[address], CONNS, SESSION_MS, &|_, _| Ok(()))?;
     println!("ready");
     let begun = Instant::now();
-    let clients: Vec<_> = sessions.into_iter().map(|session| thread::spawn(|| ask(session))).collect();
+    let clients: Vec<_> =
+        sessions.into_iter().map(|session| thread::spawn(move || ask(session, rate, size))).collect();
     io::stdin().read_to_end(&mut Vec::new())?;
     let took = begun.elapsed().as_secs_f64();
     // Clients end with the process: what they wait for may not come for a while.
     let (done, refused) = (DONE.load(Relaxed), REFUSED.load(Relaxed));
     drop(clients);
-    println!("greedy client: {:.0} writes/s done, {:.0} refused", done as f64 / took, refused as f64 / took);
+    println!(
+        "greedy client: {:.0} writes/s done, {:.0} refused, longest ping {} µs",
+        done as f64 / took,
+        refused as f64 / took,
+        LONGEST_PING.load(Relaxed)
+    );
     io::stdout().flush()
 }
 
 static DONE: AtomicU64 = AtomicU64::new(0);
 static REFUSED: AtomicU64 = AtomicU64::new(0);
+static LONGEST_PING: AtomicU64 = AtomicU64::new(0);
 
-/// Sends blocks on a schedule; another thread takes the answers.
-fn ask(session: Session) -> io::Result<()> {
+/// Sends blocks on a schedule, and a ping behind one of them each second; another thread takes the answers.
+fn ask(session: Session, rate: usize, size: usize) -> io::Result<()> {
     let Session { stream, mut replies } = session;
     let mut writer = stream.try_clone()?;
-    let block = wire::set("/bench/s0", &[b'x'; SIZE]).repeat(ASKED / CONNS / BLOCKS);
+    let blocks = BLOCKS.min(rate / CONNS);
+    let block = wire::set("/bench/s0", &vec![b'x'; size]).repeat(rate / CONNS / blocks);
+    let (pinged, pings) = mpsc::channel::<Instant>();
     thread::spawn(move || -> io::Result<()> {
         let mut stream = stream;
         loop {
             replies.fill(&mut stream)?;
             while let Some(reply) = replies.next() {
-                if reply.err == 0 { &DONE } else { &REFUSED }.fetch_add(1, Relaxed);
+                if reply.xid >= 0 {
+                    if reply.err == 0 { &DONE } else { &REFUSED }.fetch_add(1, Relaxed);
+                } else if let Ok(due) = pings.recv() {
+                    LONGEST_PING.fetch_max(due.elapsed().as_micros() as u64, Relaxed);
+                }
             }
         }
     });
     let begun = Instant::now();
     for n in 0u32.. {
-        let due = begun + Duration::from_secs(1) / BLOCKS as u32 * n;
+        let due = begun + Duration::from_secs(1) / blocks as u32 * n;
         thread::sleep(due.saturating_duration_since(Instant::now()));
         writer.write_all(&block)?;
+        if (n as usize + 1).is_multiple_of(blocks) {
+            pinged.send(due).map_err(io::Error::other)?;
+            writer.write_all(&wire::ping())?;
+        }
     }
     Ok(())
 }

@@ -90,7 +90,7 @@ fn main() -> ExitCode {
             Err(_) => Err(io::Error::other("--floor needs a port")),
         },
         ["--crowd", plain, tls, token] => secure::crowd(plain, tls, Path::new(token)),
-        ["--greedy", address] => greedy::greedy(address),
+        ["--greedy", address, rate, size] => greedy::greedy(address, rate, size),
         ["--awake"] => {
             alone::stay_awake();
             Ok(())

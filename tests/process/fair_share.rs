@@ -11,7 +11,7 @@ use oxkeeper::proto::{AddWatchMode, OpCode, Proof, Request};
 use rustix::process::Signal;
 
 use crate::support::{Server, Spec, ox};
-use crate::wire::Wire;
+use crate::wire::{Wire, set_record};
 
 const BATCH: &str = "batch:a secret";
 
@@ -92,6 +92,26 @@ fn the_end_of_a_session_waits_behind_nothing() {
     assert_eq!(replies.last().map(|reply| (reply.xid, reply.err)), Some((close, 0)));
     let refused = replies.iter().filter(|reply| reply.err == Code::ThrottledOp.number()).count();
     assert!((1..20).contains(&refused), "what still waited is refused: {refused}");
+}
+
+#[test]
+fn a_flood_delays_neither_the_ping_nor_the_close_behind_it() {
+    let server = start(&[format!("limit.batch.who={}", batch()), "limit.batch.writes=100".to_owned()]);
+    let mut batch = log_in(&server);
+    assert_eq!(batch.create("/n", b"", 0).unwrap(), 0);
+    // Ten seconds' worth, and far more than may wait in memory.
+    let mut out = Vec::new();
+    for _ in 0..1000 {
+        batch.put(&mut out, OpCode::SetData, |w| set_record(w, "/n", &[b'x'; 20_000]));
+    }
+    batch.put(&mut out, OpCode::Ping, |_| {});
+    let close = batch.put(&mut out, OpCode::CloseSession, |_| {});
+    batch.send(&out).unwrap();
+    let replies: Vec<_> = (0..1002).map(|_| batch.reply().unwrap()).collect();
+    let done = replies.iter().filter(|reply| reply.err == 0).count();
+    assert!(done < 700, "they waited until {done} writes had had their turn");
+    assert!(replies.iter().any(|reply| reply.xid < 0 && reply.err == 0), "the ping is answered");
+    assert_eq!(replies.last().map(|reply| (reply.xid, reply.err)), Some((close, 0)));
 }
 
 #[test]

@@ -13,10 +13,10 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::meter::{Cost, Meter};
-use super::request::Asked;
+use super::request::{Asked, without_data};
 use super::rules::Rules;
 use crate::auth::{Identities, Providers};
-use crate::limits::{DELAYED_BYTES, DELAYED_REQUESTS, LONGEST_DELAY_MS};
+use crate::limits::{DELAYED_AND_REFUSED_BYTES, DELAYED_BYTES, LONGEST_DELAY_MS, RELEASED_AT_ONCE};
 use crate::types::Instant;
 
 /// A connection. What is atomic may be asked while somebody works on the rest.
@@ -36,7 +36,10 @@ pub struct State {
     identities: Option<Identities>,
     meters: Vec<Arc<Meter>>,
     waiting: VecDeque<Waiting>,
-    bytes: usize,
+    /// Memory of the requests that wait to go on.
+    delayed_bytes: usize,
+    /// Memory of those that wait to be refused.
+    refused_bytes: usize,
     /// The request in front was charged, and comes again.
     charged: bool,
     /// Somebody will look after what waits.
@@ -52,6 +55,12 @@ pub struct Waiting {
     pub body: Vec<u8>,
     /// It is to be refused in its place.
     pub refused: bool,
+}
+
+impl Waiting {
+    fn bytes(&self) -> usize {
+        size_of::<Waiting>() + self.body.len()
+    }
 }
 
 /// When a request goes on.
@@ -89,8 +98,10 @@ impl Client {
             Turn::At(at) => (last.max(at), false),
             Turn::Refused => (last, true),
         };
-        state.bytes += body.len();
-        state.waiting.push_back(Waiting { from, body: body.to_vec(), refused });
+        let waiting =
+            Waiting { from, body: if refused { without_data(body) } else { body.to_vec() }, refused };
+        *state.bytes_like(&waiting) += waiting.bytes();
+        state.waiting.push_back(waiting);
         self.note_size(state);
         state.waiting.front().map_or(now, |first| first.from)
     }
@@ -99,14 +110,17 @@ impl Client {
     pub fn pop(&self, state: &mut State, now: Option<Instant>) -> Option<Waiting> {
         state.waiting.front().filter(|first| now.is_none_or(|now| first.from <= now))?;
         let due = state.waiting.pop_front()?;
-        state.bytes -= due.body.len();
+        *state.bytes_like(&due) -= due.bytes();
+        if state.waiting.is_empty() {
+            state.waiting.shrink_to(RELEASED_AT_ONCE);
+        }
         self.note_size(state);
         Some(due)
     }
 
     /// It could not go on: it comes first again.
     pub fn put_back(&self, state: &mut State, waiting: Waiting) {
-        state.bytes += waiting.body.len();
+        *state.bytes_like(&waiting) += waiting.bytes();
         state.waiting.push_front(waiting);
         self.note_size(state);
     }
@@ -114,12 +128,12 @@ impl Client {
     /// Nothing that waits goes on any more.
     pub fn forget_waiting(&self, state: &mut State) {
         state.waiting.clear();
-        state.bytes = 0;
+        (state.delayed_bytes, state.refused_bytes) = (0, 0);
         self.note_size(state);
     }
 
     fn note_size(&self, state: &State) {
-        let full = state.waiting.len() >= DELAYED_REQUESTS || state.bytes >= DELAYED_BYTES;
+        let full = state.delayed_bytes + state.refused_bytes >= DELAYED_AND_REFUSED_BYTES;
         self.full.store(full, Ordering::Relaxed);
     }
 
@@ -156,7 +170,7 @@ impl Client {
             charges.iter().for_each(|(meter, cost)| meter.charge(cost, now));
             return Turn::Now;
         };
-        let refused = wait > Duration::from_millis(LONGEST_DELAY_MS);
+        let refused = wait > Duration::from_millis(LONGEST_DELAY_MS) || state.delayed_bytes >= DELAYED_BYTES;
         let what = if refused { "requests are refused" } else { "requests have to wait" };
         meter.rule.met(&meter.who, what, refused, now);
         if refused {
@@ -168,6 +182,10 @@ impl Client {
 }
 
 impl State {
+    fn bytes_like(&mut self, waiting: &Waiting) -> &mut usize {
+        if waiting.refused { &mut self.refused_bytes } else { &mut self.delayed_bytes }
+    }
+
     /// Does a request wait?
     pub fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
