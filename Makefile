@@ -69,9 +69,9 @@ hadoop:     ## Hadoop, HBase, Kafka and kazoo's suite at secure ensembles of thr
 	@packaging/setup.sh all
 	OXKEEPER_CLIENTS=full $(PLAIN) --test interop -- --nocapture --test-threads=1 clients::hadoop clients::kazoo $(ARGS)
 
-process:    ## three real servers with Kerberos and TLS: 50 leader kills, 20 partitions, 8 rolling restarts
+process:    ## real servers with Kerberos and TLS: 50 leader kills, 20 partitions, 8 rolling restarts, 100 promotions
 	@packaging/setup.sh all
-	OXKEEPER_PROCESS=full $(PLAIN) --test process ensemble:: -- --nocapture --test-threads=1 $(ARGS)
+	OXKEEPER_PROCESS=full $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: admin::usage $(ARGS)
 
 mixed:      ## ensembles of Java's servers and ours, 3.4 to 3.9, all cells; fails where one cannot run
 	@packaging/setup.sh all
@@ -80,6 +80,7 @@ mixed:      ## ensembles of Java's servers and ours, 3.4 to 3.9, all cells; fail
 sim-long:   ## 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others) and crash images of a member
 	env $(ARGS) OXKEEPER_SIM_SEEDS=$${OXKEEPER_SIM_SEEDS:-20000} $(CARGO) test --release --locked --test sim no_seed -- --nocapture
 	OXKEEPER_SIM_IMAGES=30 $(CARGO) test --release --locked --test sim images -- --nocapture
+	env $(ARGS) OXKEEPER_SIM_SITES=1000 $(CARGO) test --release --locked --test sim sites:: -- --nocapture
 
 bench:      ## Java ZooKeeper beside Oxkeeper, the table of speed and memory
 	@packaging/setup.sh all

@@ -240,6 +240,36 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses requests that are over limit.{{ $labels.limit }}: its log names who"
+      - alert: OxkeeperNearMaxBuffer
+        expr: >
+          oxkeeper_largest_data_bytes / ignoring (path) group_left oxkeeper_max_buffer_bytes >= 0.8
+          or oxkeeper_longest_list_bytes / ignoring (path) group_left oxkeeper_max_buffer_bytes >= 0.8
+        labels: {severity: warning}
+        annotations:
+          summary: "Data or children of {{ $labels.path }} take {{ $value | humanizePercentage }} of jute.maxbuffer"
+      - alert: OxkeeperStandbySiteLags
+        expr: oxkeeper_site_lag_seconds >= 10 or oxkeeper_site_lag_transactions >= 100000
+        for: 1m
+        labels: {severity: major}
+        annotations:
+          summary: "{{ $labels.instance }} is behind the active site: a promotion would lose those writes"
+      - alert: OxkeeperStandbySiteAway
+        expr: max by (job) (oxkeeper_site_standby_away) > 0
+        for: 5m
+        labels: {severity: major}
+        annotations:
+          summary: "{{ $value }} members of the standby site of {{ $labels.job }} do not follow"
+      - alert: OxkeeperSiteUnconfirmed
+        expr: oxkeeper_site_unconfirmed > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not vote, because the other site may have been promoted: see oxkeeper promote --dry-run"
+      - alert: OxkeeperBothSitesLead
+        expr: count by (job) (count_values by (job) ("generation", oxkeeper_site_generation and on (job, instance) oxkeeper_mode{mode="leader"})) > 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Both sites of {{ $labels.job }} take writes: stop the one with the lower oxkeeper_site_generation"
       - alert: OxkeeperLoginsRefused
         expr: sum by (job, instance, reason) (increase(oxkeeper_login_refusals[10m])) > 50
         labels: {severity: warning}

@@ -74,6 +74,28 @@ tests:
       - eval_time: 8m
         alertname: ALM-13008 ZooKeeper znode quantity usage exceeds the threshold
         exp_alerts: [{exp_labels: {severity: major, alarm: "13008", job: zk, instance: a, key: hbase}, exp_annotations: {summary: /hbase uses 90% of the znodes that its quota allows}}]
+  # Two sites that are cut off from each other, and a long list of children.
+  - interval: 30s
+    input_series:
+      - {series: 'oxkeeper_site_lag_seconds{job="zk",instance="b"}', values: '0+30x4 0x6'}
+      - {series: 'oxkeeper_site_generation{job="zk",instance="a"}', values: '0x10'}
+      - {series: 'oxkeeper_site_generation{job="zk",instance="b"}', values: '0x4 1x6'}
+      - {series: 'oxkeeper_mode{job="zk",instance="a",mode="leader"}', values: '1x10'}
+      - {series: 'oxkeeper_mode{job="zk",instance="b",mode="leader"}', values: '_x5 1x6'}
+      - {series: 'oxkeeper_longest_list_bytes{job="zk",instance="a",path="/rmstore"}', values: '900x10'}
+      - {series: 'oxkeeper_largest_data_bytes{job="zk",instance="a",path="/solr"}', values: '700x10'}
+      - {series: 'oxkeeper_max_buffer_bytes{job="zk",instance="a"}', values: '1000x10'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: OxkeeperStandbySiteLags
+        exp_alerts: [{exp_labels: {severity: major, job: zk, instance: b}, exp_annotations: {summary: "b is behind the active site: a promotion would lose those writes"}}]
+      - {eval_time: 2m, alertname: OxkeeperBothSitesLead, exp_alerts: []}
+      - eval_time: 5m
+        alertname: OxkeeperBothSitesLead
+        exp_alerts: [{exp_labels: {severity: critical, job: zk}, exp_annotations: {summary: "Both sites of zk take writes: stop the one with the lower oxkeeper_site_generation"}}]
+      - eval_time: 1m
+        alertname: OxkeeperNearMaxBuffer
+        exp_alerts: [{exp_labels: {severity: warning, job: zk, instance: a, path: /rmstore}, exp_annotations: {summary: Data or children of /rmstore take 90% of jute.maxbuffer}}]
   # The rules of ZooKeeper's documentation.
   - interval: 30s
     input_series:

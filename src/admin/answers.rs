@@ -18,6 +18,7 @@ use super::members;
 use super::status::{ConnectionRow, Item, SessionsStatus, VisitRow};
 use crate::limits::{CONSOLE_ROWS, CONSOLE_USAGE, FOUR_LETTER_ANSWER, USAGE_DEPTH};
 use crate::metrics::{BufferSizes, Value, mntr};
+use crate::types::usage::is_near;
 use crate::types::version::FULL_VERSION;
 use crate::types::{ServerRole, Usage};
 
@@ -186,9 +187,21 @@ fn usage(parameter: &dyn Fn(&str) -> Option<String>, source: &dyn AdminSource, d
     let rows = usage.largest.into_iter().map(|part| {
         let mut row = Fields::new();
         put(&mut row, part.path, part.below);
+        row.push("writes", part.writes);
+        row.push("sessions", part.sessions);
         Json::from(row)
     });
     data.push("below", rows.collect::<Vec<_>>());
+    for (name, znodes) in [("largest_data", usage.large.data), ("longest_lists", usage.large.lists)] {
+        let rows = znodes.into_iter().map(|znode| {
+            let row = Fields::new()
+                .with("path", znode.path)
+                .with("bytes", znode.bytes)
+                .with("children", znode.children);
+            Json::from(row.with("near_max_buffer", is_near(znode.bytes, usage.max_buffer)))
+        });
+        data.push(name, rows.collect::<Vec<_>>());
+    }
     if usage.cut {
         data.push("truncated", true);
     }

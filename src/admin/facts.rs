@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 
 use super::status::{Source, VisitRow};
 use crate::config::quorum::Ensemble;
+use crate::types::usage::LargeZnodes;
 use crate::types::{ServerId, Subtree, Usage, Zxid};
 
 /// What a part of the tree takes.
@@ -19,6 +20,10 @@ pub struct UsageFacts {
     pub largest: Vec<Subtree>,
     /// Is it too wide to be looked through? Then a larger part may be missing.
     pub cut: bool,
+    /// Of the whole tree.
+    pub large: LargeZnodes,
+    /// `jute.maxbuffer`.
+    pub max_buffer: u64,
 }
 
 /// What a member of an ensemble is, and with whom.

@@ -6,6 +6,7 @@
 
 use super::fault::{Fault, plain};
 use super::tree_args::{Seen, TreeArgs};
+use crate::types::usage::{is_near, list_reply_bytes};
 use crate::types::{Usage, path};
 use clap::Args;
 use hashbrown::HashMap;
@@ -15,12 +16,6 @@ use std::io::Write;
 
 /// Exit code of what could not be done.
 const FAILED: i32 = 2;
-
-/// Bytes of an answer to `getChildren2` beside the names: header, length of the list, stat.
-const ANSWER: u64 = 16 + 4 + 68;
-
-/// Share of `jute.maxbuffer` from which on something is near it, percent.
-const NEAR: u64 = 80;
 
 /// Show which parts of a tree are large
 ///
@@ -71,10 +66,6 @@ fn look(args: &DuArgs) -> Result<bool, Fault> {
     Ok(is_near(sizes.longest, args.max_buffer))
 }
 
-fn is_near(size: u64, limit: u64) -> bool {
-    size.saturating_mul(100) >= limit.saturating_mul(NEAR)
-}
-
 /// The children of a znode.
 #[derive(Clone, Copy, Default)]
 struct Children {
@@ -85,7 +76,7 @@ struct Children {
 impl Children {
     /// Bytes of the list as an answer.
     fn answer(&self) -> u64 {
-        ANSWER + self.names
+        list_reply_bytes(self.count, self.names)
     }
 }
 
@@ -149,7 +140,7 @@ impl Sizes {
         }
         let children = self.children.entry_ref(parent).or_default();
         children.count += 1;
-        children.names += 4 + name.len() as u64;
+        children.names += name.len() as u64;
         self.longest = self.longest.max(children.answer());
     }
 
@@ -236,7 +227,7 @@ mod tests {
     fn the_largest_come_first_and_the_longest_counts_without_a_row() {
         let sizes = sizes("/", 1, 2, &TREE);
         assert_eq!(sizes.data, [(100, "/a/b/c".to_owned()), (50, "/ab".to_owned())]);
-        let answer = |names: &[&str]| ANSWER + names.iter().map(|n| 4 + n.len() as u64).sum::<u64>();
+        let answer = |names: &[&str]| 88 + names.iter().map(|n| 4 + n.len() as u64).sum::<u64>();
         let lists = largest(&sizes.children, 2, Children::answer);
         let told: Vec<_> = lists.iter().map(|(path, list)| (*path, list.count, list.answer())).collect();
         assert_eq!(told, [("/", 2, answer(&["a", "ab"])), ("/a", 2, answer(&["b", "e"]))]);

@@ -92,3 +92,9 @@ pub const USAGE_DEPTH: usize = 8;
 
 /// Threads that ask other members for the console: four pages at a time, and members whose names are not found at once.
 pub const MEMBERS_ASKED: usize = 64;
+
+/// The largest znodes and lists of children are told apart in steps of so many bytes; smaller ones are not tracked.
+pub const SIZE_STEP: u64 = 4096;
+
+/// How long an operator's request waits until a session has ended or the leadership is handed over, ms.
+pub const ACTION_PATIENCE_MS: u64 = 5000;

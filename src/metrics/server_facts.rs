@@ -18,6 +18,7 @@ use super::top::{Seen, cut};
 use crate::limits::{KEYTAB_PRINTED, TOP_PRINTED, TOP_SAMPLE, TOP_TEXT};
 use crate::types::Subtree;
 use crate::types::process::ProcessFigures;
+use crate::types::usage::{LargeZnode, LargeZnodes};
 
 /// What the server knows beside its gauges, at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -32,6 +33,10 @@ pub struct ServerFacts {
     pub world_writable: Option<u64>,
     /// The largest top-level znodes.
     pub subtrees: Vec<Subtree>,
+    /// The znode with most data, and the one with the longest list of children.
+    pub large: LargeZnodes,
+    /// `jute.maxbuffer`.
+    pub max_buffer: u64,
     /// Limits of clients and paths.
     pub limits: Vec<LimitFacts>,
     /// Is the audit log on?
@@ -127,6 +132,10 @@ own_rows! {
     "oxkeeper_world_writable_znodes" "gauge" "" "Znodes whose ACL lets anybody write, create, delete or change the ACL.";
     "oxkeeper_subtree_znodes" "gauge" "path" "Znodes below a top-level znode, of the largest ones.";
     "oxkeeper_subtree_bytes" "gauge" "path" "Bytes of data below it.";
+    "oxkeeper_subtree_writes" "counter" "path" "Creates, sets and deletes below it.";
+    "oxkeeper_largest_data_bytes" "gauge" "path" "Data of the largest znode, from 4 KiB on.";
+    "oxkeeper_longest_list_bytes" "gauge" "path" "The longest list of children as a reply, from 4 KiB on.";
+    "oxkeeper_max_buffer_bytes" "gauge" "" "jute.maxbuffer, which both have to stay below.";
     "oxkeeper_limit_delayed" "counter" "limit" "Requests that had to wait by a limit (limit.<name>.*).";
     "oxkeeper_limit_refused" "counter" "limit" "Requests and connections that it refused.";
     "oxkeeper_audit_enabled" "gauge" "" "1 while there is an audit log.";
@@ -170,15 +179,7 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     all.push(of("oxkeeper_disk_total_bytes", disks(|disk| disk.total)));
     let open = beyond.world_writable.map(|n| gauge(n as f64, None));
     all.push(of("oxkeeper_world_writable_znodes", open.into_iter().collect()));
-    let subtrees = |value: fn(&Subtree) -> u64| -> Vec<Metric> {
-        beyond
-            .subtrees
-            .iter()
-            .map(|part| labelled("path", cut(&part.path, TOP_TEXT), value(part) as f64))
-            .collect()
-    };
-    all.push(of("oxkeeper_subtree_znodes", subtrees(|part| part.below.znodes)));
-    all.push(of("oxkeeper_subtree_bytes", subtrees(|part| part.below.bytes)));
+    all.extend(usage_families(beyond));
     let limits = |value: fn(&LimitFacts) -> u64| -> Vec<Metric> {
         let counts = beyond.limits.iter().map(|limit| (cut(&limit.name, TOP_TEXT), value(limit)));
         counts.map(|(name, count)| labelled_count("limit", name, count)).collect()
@@ -194,6 +195,24 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     all.extend(beyond.machine.iter().flat_map(aliases));
     all.retain(|family| !family.get_metric().is_empty());
     all
+}
+
+fn usage_families(facts: &ServerFacts) -> [MetricFamily; 6] {
+    let of = |name: &'static str, samples: Vec<Metric>| family(name, MetricType::GAUGE, samples);
+    let at = |path: &str, value: u64| labelled("path", cut(path, TOP_TEXT), value as f64);
+    let subtrees =
+        |value: fn(&Subtree) -> u64| facts.subtrees.iter().map(|part| at(&part.path, value(part))).collect();
+    let large = |znodes: &[LargeZnode]| znodes.iter().map(|znode| at(&znode.path, znode.bytes)).collect();
+    let writes =
+        facts.subtrees.iter().map(|part| labelled_count("path", cut(&part.path, TOP_TEXT), part.writes));
+    [
+        of("oxkeeper_subtree_znodes", subtrees(|part| part.below.znodes)),
+        of("oxkeeper_subtree_bytes", subtrees(|part| part.below.bytes)),
+        family("oxkeeper_subtree_writes", MetricType::COUNTER, writes.collect()),
+        of("oxkeeper_largest_data_bytes", large(&facts.large.data)),
+        of("oxkeeper_longest_list_bytes", large(&facts.large.lists)),
+        of("oxkeeper_max_buffer_bytes", vec![gauge(facts.max_buffer as f64, None)]),
+    ]
 }
 
 fn labelled(name: &str, value: &str, number: f64) -> Metric {
@@ -316,7 +335,17 @@ mod tests {
             disks: vec![DiskRoom { dir: "log", free: 7, total: 9 }],
             world_writable: Some(4),
             limits: vec![LimitFacts { name: "batch".to_owned(), delayed: 7, refused: 2 }],
-            subtrees: vec![Subtree { path: "/hbase".to_owned(), below: Usage { znodes: 8, bytes: 900 } }],
+            subtrees: vec![Subtree {
+                path: "/hbase".to_owned(),
+                below: Usage { znodes: 8, bytes: 900 },
+                writes: 3,
+                sessions: 0,
+            }],
+            large: LargeZnodes {
+                data: vec![LargeZnode { path: "/a".to_owned(), bytes: 5000, children: 0 }],
+                lists: vec![LargeZnode { path: "/b".to_owned(), bytes: 6000, children: 500 }],
+            },
+            max_buffer: 0xf_ffff,
             audit_enabled: true,
             serving: true,
             mode: "leader",
@@ -368,6 +397,9 @@ mod tests {
             "oxkeeper_world_writable_znodes 4",
             "oxkeeper_subtree_znodes{path=\"/hbase\"} 8",
             "oxkeeper_subtree_bytes{path=\"/hbase\"} 900",
+            "oxkeeper_subtree_writes{path=\"/hbase\"} 3",
+            "oxkeeper_largest_data_bytes{path=\"/a\"} 5000",
+            "oxkeeper_longest_list_bytes{path=\"/b\"} 6000",
             "oxkeeper_limit_delayed{limit=\"batch\"} 7",
             "oxkeeper_limit_refused{limit=\"batch\"} 2",
             "oxkeeper_skip_acl_enabled 0",

@@ -37,6 +37,7 @@ mod node;
 mod owners;
 mod payload;
 pub mod quota;
+mod size_index;
 mod snapshot;
 mod store;
 #[cfg(test)]
@@ -52,7 +53,7 @@ pub use load::{LoadError, TreeBuilder};
 pub use node::NodeId;
 pub use quota::{QuotaExceeded, QuotaKind, QuotaSums};
 pub use snapshot::{Leftovers, SnapshotCursor};
-pub use usage::UsageScan;
+pub use usage::{SessionScan, UsageScan};
 pub use view::NodeView;
 
 use crate::limits::DIGEST_LOG;

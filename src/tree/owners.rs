@@ -59,6 +59,13 @@ impl Owners {
         self.ephemerals.get(&session).into_iter().flatten().copied()
     }
 
+    /// Session and node of all ephemerals, from these on.
+    pub(super) fn ephemerals_from(&self, (first, id): (i64, u32)) -> impl Iterator<Item = (i64, u32)> + '_ {
+        self.ephemerals.range(first..).flat_map(move |(&session, nodes)| {
+            nodes.range(if session == first { id } else { 0 }..).map(move |&id| (session, id))
+        })
+    }
+
     pub(super) fn count_of(&self, session: i64) -> usize {
         self.ephemerals.get(&session).map_or(0, BTreeSet::len)
     }

@@ -14,7 +14,9 @@ use super::chunked::Chunked;
 use super::index::{Index, KeyHash};
 use super::node::{NONE, Node, ROOT};
 use super::payload::Payloads;
+use super::size_index::SizeIndex;
 use crate::limits::INDEXED_AT_ONCE;
+use crate::types::usage::list_reply_bytes;
 use crate::types::{StatPersisted, Usage};
 
 #[derive(Debug)]
@@ -24,7 +26,10 @@ pub(super) struct Store {
     index: Index,
     lists: Chunked<Vec<u32>>,
     /// By the number of the list.
-    below: Chunked<Usage>,
+    below: Chunked<Below>,
+    pub(super) by_data: SizeIndex,
+    /// Parents by [`Store::list_bytes`].
+    pub(super) by_list: SizeIndex,
     free_lists: Vec<u32>,
     free: Vec<u32>,
     barrier: Option<Barrier>,
@@ -36,6 +41,15 @@ pub(super) struct Store {
     near_path: String,
     /// Names of children that somebody is listing.
     pub(super) listed: Listed,
+}
+
+/// What is counted for a parent.
+#[derive(Debug, Default, Clone, Copy)]
+struct Below {
+    usage: Usage,
+    writes: u64,
+    /// Of its own children alone.
+    name_bytes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -62,6 +76,8 @@ impl Store {
             index: Index::new(seed),
             lists: Chunked::new(),
             below: Chunked::new(),
+            by_data: SizeIndex::default(),
+            by_list: SizeIndex::default(),
             free_lists: Vec::new(),
             free: Vec::new(),
             barrier: None,
@@ -116,22 +132,45 @@ impl Store {
         }
     }
 
-    /// What lies below a node, at any depth.
-    pub(super) fn below(&self, id: u32) -> Usage {
+    fn counts(&self, id: u32) -> Below {
         match self.nodes[id].children {
-            NONE => Usage::default(),
+            NONE => Below::default(),
             list => self.below[list],
         }
     }
 
+    /// What lies below a node, at any depth.
+    pub(super) fn below(&self, id: u32) -> Usage {
+        self.counts(id).usage
+    }
+
+    pub(super) fn writes_below(&self, id: u32) -> u64 {
+        self.counts(id).writes
+    }
+
+    /// Bytes of a reply that lists the node's children.
+    pub(super) fn list_bytes(&self, id: u32) -> u64 {
+        list_reply_bytes(self.children(id).len() as u64, self.counts(id).name_bytes)
+    }
+
+    /// The parent's list has just got (1) or lost (-1) a name of this length.
+    fn count_name(&mut self, parent: u32, sign: i64, len: usize) {
+        let list = self.nodes[parent].children;
+        let (children, names) = (self.lists[list].len() as u64, &mut self.below[list].name_bytes);
+        let before = list_reply_bytes(children.wrapping_add_signed(-sign), *names);
+        *names = names.wrapping_add_signed(sign * len as i64);
+        self.by_list.resize(parent, before, list_reply_bytes(children, *names));
+    }
+
     /// So many nodes and bytes come or go below this node, which has a list of children.
-    fn count_below(&mut self, mut at: u32, znodes: i64, bytes: i64) {
+    fn count_below(&mut self, mut at: u32, znodes: i64, bytes: i64, writes: u64) {
         loop {
             let node = &self.nodes[at];
             let (list, parent) = (node.children, node.parent);
             let below = &mut self.below[list];
-            below.znodes = below.znodes.wrapping_add_signed(znodes);
-            below.bytes = below.bytes.wrapping_add_signed(bytes);
+            below.usage.znodes = below.usage.znodes.wrapping_add_signed(znodes);
+            below.usage.bytes = below.usage.bytes.wrapping_add_signed(bytes);
+            below.writes += writes;
             if at == ROOT {
                 return;
             }
@@ -194,19 +233,23 @@ impl Store {
 
     /// Adds a node below `parent`, where no child of that name is.
     pub(super) fn attach(&mut self, parent: u32, name: &str, data: Option<&[u8]>, node: Node) -> u32 {
-        let id = self.attach_unindexed(parent, name, data, node);
+        let id = self.link(parent, name, data, node, 1);
         self.index.insert(self.index.hash(parent, name.as_bytes()), id);
         id
     }
 
-    /// As [`Store::attach`], but nobody finds the node before [`Store::index_from`].
+    /// As [`Store::attach`], for a snapshot: it is no write, and nobody finds the node before [`Store::index_from`].
     pub(super) fn attach_unindexed(
         &mut self,
         parent: u32,
         name: &str,
         data: Option<&[u8]>,
-        mut node: Node,
+        node: Node,
     ) -> u32 {
+        self.link(parent, name, data, node, 0)
+    }
+
+    fn link(&mut self, parent: u32, name: &str, data: Option<&[u8]>, mut node: Node, writes: u64) -> u32 {
         let place = self.payloads.store(name.as_bytes(), data.unwrap_or_default());
         node.set_payload(place, name.len(), data.map(<[u8]>::len));
         node.parent = parent;
@@ -215,7 +258,10 @@ impl Store {
         node.children = NONE;
         let id = self.take_number(node);
         self.list_of(parent).push(id);
-        self.count_below(parent, 1, data.map_or(0, <[u8]>::len) as i64);
+        let bytes = data.map_or(0, <[u8]>::len);
+        self.count_below(parent, 1, bytes as i64, writes);
+        self.count_name(parent, 1, name.len());
+        self.by_data.resize(id, 0, bytes as u64);
         self.live += 1;
         id
     }
@@ -252,7 +298,9 @@ impl Store {
             self.near_path.clear();
         }
         let (parent, position) = (self.nodes[id].parent, self.nodes[id].position as usize);
-        self.count_below(parent, -1, -(self.nodes[id].data_len().unwrap_or(0) as i64));
+        let bytes = self.nodes[id].data_len().unwrap_or(0);
+        self.count_below(parent, -1, -(bytes as i64), 1);
+        self.by_data.resize(id, bytes as u64, 0);
         let hash = self.index.hash(parent, self.name(id));
         self.index.remove(hash, id);
         let list = self.list_of(parent);
@@ -263,6 +311,7 @@ impl Store {
         }
         self.listed.changed(parent, position);
         self.listed.changed(parent, last);
+        self.count_name(parent, -1, self.nodes[id].name_len());
         self.tidy_list(parent);
         self.live -= 1;
     }
@@ -294,9 +343,10 @@ impl Store {
         }
         node.set_payload(place, name, data.map(<[u8]>::len));
         let (parent, grown) = (node.parent, len as i64 - old as i64);
-        if grown != 0 && id != ROOT {
-            self.count_below(parent, 0, grown);
+        if id != ROOT {
+            self.count_below(parent, 0, grown, 1);
         }
+        self.by_data.resize(id, (old - name) as u64, (len - name) as u64);
         before
     }
 
@@ -354,7 +404,7 @@ impl Store {
             self.nodes[parent].children = match self.free_lists.pop() {
                 Some(list) => list,
                 None => {
-                    self.below.push(Usage::default());
+                    self.below.push(Below::default());
                     self.lists.push(Vec::new())
                 }
             };
@@ -371,6 +421,7 @@ impl Store {
         let list = &mut self.lists[number];
         if list.is_empty() {
             *list = Vec::new();
+            self.below[number] = Below::default();
             self.nodes[parent].children = NONE;
             self.free_lists.push(number);
         } else if list.capacity() > 64 && list.len() < list.capacity() / 4 {
@@ -393,6 +444,7 @@ impl Store {
     pub(super) fn check_shape(&self, mut each: impl FnMut(u32)) {
         let mut places = std::collections::HashSet::new();
         let (mut open, mut seen) = (vec![ROOT], 0);
+        let (mut by_data, mut by_list) = (SizeIndex::default(), SizeIndex::default());
         while let Some(id) = open.pop() {
             seen += 1;
             let mut below = Usage::default();
@@ -402,6 +454,10 @@ impl Store {
                 below.bytes += self.data(child).map_or(0, <[u8]>::len) as u64 + of_child.bytes;
             }
             assert_eq!(below, self.below(id));
+            let names = self.children(id).iter().map(|child| self.name(*child).len() as u64);
+            assert_eq!(names.sum::<u64>(), self.counts(id).name_bytes);
+            by_data.resize(id, 0, self.data(id).map_or(0, <[u8]>::len) as u64);
+            by_list.resize(id, 0, self.list_bytes(id));
             each(id);
             let node = self.node(id);
             if node.payload_len() > 0 {
@@ -416,6 +472,7 @@ impl Store {
             }
         }
         assert_eq!(seen, self.live);
+        assert_eq!((&by_data, &by_list), (&self.by_data, &self.by_list));
         assert_eq!(self.find(&self.near_path), Some(self.near));
         assert_eq!(self.index.len(), self.live - 1);
         let lists = (0..self.lists.len()).filter(|l| !self.free_lists.contains(l)).count();

@@ -6,9 +6,13 @@
 //! * A znode that comes, goes or moves in its parent's list between two steps may be missing; none is told twice.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use super::Tree;
+use super::node::ROOT;
+use super::size_index::SizeIndex;
 use crate::limits::{USAGE_STEP, USAGE_ZNODES};
+use crate::types::usage::{LargeZnode, LargeZnodes};
 use crate::types::{Subtree, Usage};
 
 /// A search for the znodes with most below them.
@@ -55,7 +59,8 @@ impl UsageScan {
                     if level < self.depth {
                         self.open.push((path.clone(), 0));
                     }
-                    self.enter(Subtree { path, below: tree.store.below(child) });
+                    let (below, writes) = (tree.store.below(child), tree.store.writes_below(child));
+                    self.enter(Subtree { path, below, writes, sessions: 0 });
                 }
                 None if *at >= children.len() => drop(self.open.pop()),
                 None => {}
@@ -88,7 +93,65 @@ fn rank(part: &Subtree) -> (Reverse<Usage>, &str) {
     (Reverse(part.below), &part.path)
 }
 
+/// Counts the sessions that have ephemerals below some znodes.
+#[derive(Debug)]
+pub struct SessionScan<'a> {
+    parts: &'a mut [Subtree],
+    /// The session that each part has counted last. Ephemerals come session by session.
+    counted: Vec<Option<i64>>,
+    next: (i64, u32),
+}
+
+impl<'a> SessionScan<'a> {
+    /// Fills in [`Subtree::sessions`].
+    pub fn new(parts: &'a mut [Subtree]) -> SessionScan<'a> {
+        SessionScan { counted: vec![None; parts.len()], parts, next: (i64::MIN, 0) }
+    }
+
+    /// Looks at the next ephemerals; false at the end.
+    pub fn step(&mut self, tree: &Tree) -> bool {
+        let found =
+            self.parts.iter().enumerate().filter_map(|(row, part)| Some((tree.find_raw(&part.path)?, row)));
+        let rows: BTreeMap<u32, usize> = found.collect();
+        let mut looked = 0;
+        for (session, mut id) in tree.owners.ephemerals_from(self.next) {
+            if looked >= USAGE_STEP {
+                self.next = (session, id);
+                return true;
+            }
+            while id != ROOT {
+                (id, looked) = (tree.store.node(id).parent, looked + 1);
+                if let Some(&row) = rows.get(&id)
+                    && self.counted[row].replace(session) != Some(session)
+                {
+                    self.parts[row].sessions += 1;
+                }
+            }
+        }
+        false
+    }
+}
+
 impl Tree {
+    /// The `most` znodes with most data, and those with the longest lists of children.
+    pub fn large_znodes(&self, most: usize) -> LargeZnodes {
+        let store = &self.store;
+        let rows = |index: &SizeIndex, bytes: &dyn Fn(u32) -> u64| {
+            let row = |id| LargeZnode {
+                path: store.path(id),
+                bytes: bytes(id),
+                children: store.children(id).len() as u64,
+            };
+            let mut rows: Vec<LargeZnode> = index.largest().take(most).map(row).collect();
+            rows.sort_by_key(|row| Reverse(row.bytes));
+            rows
+        };
+        LargeZnodes {
+            data: rows(&store.by_data, &|id| store.data(id).map_or(0, <[u8]>::len) as u64),
+            lists: rows(&store.by_list, &|id| store.list_bytes(id)),
+        }
+    }
+
     /// What lies at and below a path; `None` without such a znode.
     pub fn usage(&self, path: &str) -> Option<Usage> {
         let id = self.find_raw(path)?;
@@ -156,7 +219,11 @@ mod tests {
         assert_eq!(steps, 2);
         assert_eq!(
             scan.largest(),
-            [Subtree { path: "/last".to_owned(), below: Usage { znodes: 1, bytes: 3 } }]
+            [Subtree {
+                path: "/last".to_owned(),
+                below: Usage { znodes: 1, bytes: 3 },
+                ..Subtree::default()
+            }]
         );
     }
 }

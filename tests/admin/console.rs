@@ -135,7 +135,7 @@ fn what_is_wrong_stands_on_top_with_its_cure() {
     assert!(get(port, "/console/usage").text().contains("<td>batch</td>"));
 }
 
-fn digest(text: &str) -> String {
+pub fn digest(text: &str) -> String {
     oxkeeper::auth::generate_digest(oxkeeper::auth::DigestAlgorithm::Sha1, text)
 }
 

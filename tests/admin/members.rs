@@ -10,7 +10,7 @@ use crate::need;
 use crate::support::{Kind, ports};
 
 /// An ensemble of two voters and an observer, each with an admin port.
-fn group(kind: Kind) -> Result<(Group, Vec<u16>), String> {
+pub fn group(kind: Kind) -> Result<(Group, Vec<u16>), String> {
     let plan = Plan { observers: vec![kind], ..Plan::of(&[kind, kind]) };
     let mut group = Group::new(&plan)?;
     let mut admin = Vec::new();
@@ -30,7 +30,7 @@ fn group(kind: Kind) -> Result<(Group, Vec<u16>), String> {
 }
 
 /// The admin ports by what their servers are.
-fn by_state(ports: &[u16]) -> Vec<(String, u16)> {
+pub fn by_state(ports: &[u16]) -> Vec<(String, u16)> {
     let state = |port: &u16| {
         get(*port, "/commands/mntr").json()["server_state"].as_str().unwrap_or_default().to_owned()
     };

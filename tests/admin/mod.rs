@@ -4,6 +4,7 @@
 //! * Where "as Java" is claimed the same requests go to Java 3.9.5 first.
 //! * Refusals are proven together with an access that works beside them.
 
+mod actions;
 mod bad;
 mod commands;
 mod console;
@@ -11,3 +12,4 @@ mod http;
 mod identity;
 mod members;
 mod snapshots;
+mod usage;

@@ -11,7 +11,7 @@ use crate::plan::Plan;
 use crate::runs::{report, run};
 use oxkeeper::driver::Spread;
 
-/// Gives a plan a second site, and up to four promotions.
+/// Gives a plan a second site at some distance, and up to four promotions.
 pub fn two_sites(plan: &mut Plan) {
     let shape = &mut plan.shape;
     (shape.voters, shape.observers, shape.second_site, shape.reconfigures) = (3, 3, true, false);
@@ -19,6 +19,11 @@ pub fn two_sites(plan: &mut Plan) {
     // The world knows which disk it can spare only as long as the voters stay the same.
     faults.retain(|fault| !matches!(fault.what, What::Wipe { .. } | What::Flip { .. }));
     let mut rng = Spread::new(plan.seed ^ 0x517e);
+    let extra = [0, 20, 100][rng.below(3) as usize] * MS;
+    for (a, b) in (0..3).flat_map(|a| (3..6).map(move |b| (a, b))) {
+        let slow = |(from, to)| Fault { at: 0, lasts: plan.length, what: What::Slow { from, to, extra } };
+        faults.extend([(a, b), (b, a)].map(slow));
+    }
     for n in 0..4 {
         let what = if rng.below(2) == 0 { What::SwitchSites } else { What::LoseSite };
         let at = (4 + 25 * n) * SECOND + rng.below(10_000) * MS;

@@ -77,6 +77,13 @@ pub enum Cell {
         /// What is shown.
         text: String,
     },
+    /// A link to another page.
+    Link {
+        /// Its path and query.
+        target: String,
+        /// What is shown.
+        text: &'static str,
+    },
     /// Something that ends; milliseconds from now.
     Left(i64),
     /// A state, good or bad.
@@ -105,6 +112,7 @@ impl Cell {
             Cell::Znode { path, text } => {
                 format!("<a href=\"/console/tree?path={}\">{}</a>", encode(path), escape(text))
             }
+            Cell::Link { target, text } => format!("<a href=\"{}\">{}</a>", escape(target), escape(text)),
             Cell::Left(ms) => format!("<span data-left=\"{ms}\">{}</span>", in_words(*ms)),
             Cell::State(good, text) => {
                 format!("<span class=\"{}\">{}</span>", if *good { "good" } else { "bad" }, escape(text))

@@ -2,6 +2,7 @@
 //!
 //! | module | |
 //! |---|---|
+//! | [`action`] | what an operator may do |
 //! | [`chart`] | small charts |
 //! | [`html`] | escaped text, tables, the frame of a page |
 //! | [`overview`] | what is wrong, server, the last hour, ensemble, expiries |
@@ -12,9 +13,10 @@
 //! # Invariants
 //!
 //! * Every text is escaped where it enters a page; there is no other way in.
-//! * Pages only look: there is no form that changes anything.
+//! * Only the form of an [`action`] changes anything, and only by POST.
 //! * Style and script come from this server alone, as the policy of every page says.
 
+pub mod action;
 pub mod chart;
 pub mod html;
 pub mod overview;

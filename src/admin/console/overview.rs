@@ -4,6 +4,7 @@
 //!
 //! * What is not known is not shown, instead of being shown as zero.
 
+use super::action::Action;
 use super::chart::chart;
 use super::html::{Cell, facts, heading, note, span, table};
 use crate::admin::facts::MemberFacts;
@@ -99,6 +100,8 @@ pub struct Overview {
     pub told: BTreeMap<ServerId, Told>,
     /// What ends.
     pub expiries: Vec<Expiry>,
+    /// May whoever looks hand the leadership over?
+    pub operates: bool,
 }
 
 impl Overview {
@@ -192,11 +195,12 @@ impl Overview {
                 text(|told| &told.connections),
                 text(|told| &told.latency),
                 text(|told| &told.version),
+                self.transfer(server, line.role),
             ]
         });
         let rows: Vec<Vec<Cell>> = rows.collect();
         let columns =
-            ["Server", "Role", "Addresses", "State", "Lag", "Connections", "Latency, ms", "Version"];
+            ["Server", "Role", "Addresses", "State", "Lag", "Connections", "Latency, ms", "Version", ""];
         let mut html = table(&columns, &rows);
         let leader = member.leader.map_or_else(|| "nobody".to_owned(), |leader| leader.0.to_string());
         html.push_str(&note(&format!(
@@ -205,6 +209,12 @@ impl Overview {
             member.me.0, member.phase, ensemble.version
         )));
         html
+    }
+
+    /// Only a leader has followers, so only its page offers this.
+    fn transfer(&self, to: ServerId, role: MemberKind) -> Cell {
+        let able = role == MemberKind::Participant && self.followers.iter().any(|f| f.server == to);
+        if self.operates && able { Action::Transfer(to).link() } else { Cell::text("") }
     }
 
     fn state(&self, member: &MemberFacts, server: ServerId) -> Cell {

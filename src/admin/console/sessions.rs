@@ -4,6 +4,7 @@
 //!
 //! * Lists are bounded, and say how many there are beyond.
 
+use super::action::Action;
 use super::html::{Cell, heading, note, table};
 use crate::admin::status::WatchSummary;
 use crate::types::SessionId;
@@ -21,12 +22,14 @@ pub struct SessionLine {
     pub timeout_ms: i64,
     /// Ephemeral znodes.
     pub ephemerals: usize,
+    /// Watches, if its client is connected here.
+    pub watches: Option<usize>,
     /// When it expires unless its client is heard, milliseconds from now; known where sessions are tracked.
     pub left_ms: Option<i64>,
 }
 
-/// The page of sessions.
-pub fn sessions(lines: &[SessionLine], total: usize) -> String {
+/// The page of sessions. Who `operates` may end them.
+pub fn sessions(lines: &[SessionLine], total: usize, operates: bool) -> String {
     let rows = lines.iter().map(|line| {
         vec![
             Cell::text(line.id.to_string()),
@@ -34,11 +37,16 @@ pub fn sessions(lines: &[SessionLine], total: usize) -> String {
             Cell::text(&*line.who),
             Cell::number(line.timeout_ms),
             Cell::number(line.ephemerals),
+            Cell::Number(line.watches.map(|watches| watches.to_string()).unwrap_or_default()),
             line.left_ms.map_or_else(|| Cell::text(""), Cell::Left),
+            if operates { Action::EndSession(line.id).link() } else { Cell::text("") },
         ]
     });
     let rows: Vec<Vec<Cell>> = rows.collect();
-    let mut html = table(&["Session", "Client", "Identity", "Time-out ms", "Ephemerals", "Expires"], &rows);
+    let mut html = table(
+        &["Session", "Client", "Identity", "Time-out ms", "Ephemerals", "Watches", "Expires", ""],
+        &rows,
+    );
     html.push_str(&beyond(lines.len(), total, "sessions"));
     html.push_str(&note(
         "A session expires when its client is not heard until then; every heartbeat puts that off.",

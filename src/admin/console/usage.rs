@@ -4,6 +4,7 @@ use super::html::{Cell, heading, note, table};
 use crate::admin::facts::UsageFacts;
 use crate::metrics::server_facts::LimitFacts;
 use crate::metrics::top::Seen;
+use crate::types::usage::{LargeZnode, is_near};
 
 /// Who asks, and what for.
 #[derive(Debug, Default)]
@@ -33,7 +34,28 @@ pub fn usage(facts: &UsageFacts, demand: &Demand) -> String {
     html.push_str(&table(&["limit.<name>", "Waited", "Refused"], &rows.collect::<Vec<_>>()));
     html.push_str(&heading("What is stored"));
     html.push_str(&stored(facts));
+    html.push_str(&heading("What comes near jute.maxbuffer"));
+    html.push_str(&large("Largest data", &facts.large.data, facts.max_buffer));
+    html.push_str(&large("Longest lists of children", &facts.large.lists, facts.max_buffer));
+    html.push_str(&note(
+        "Clients drop their connection at a longer reply. What is below 4 KiB is not listed.",
+    ));
     html
+}
+
+fn large(title: &str, znodes: &[LargeZnode], max_buffer: u64) -> String {
+    let rows = znodes.iter().map(|znode| {
+        vec![
+            Cell::Znode { path: znode.path.clone(), text: znode.path.clone() },
+            Cell::number(znode.children),
+            Cell::number(znode.bytes),
+            Cell::State(
+                !is_near(znode.bytes, max_buffer),
+                format!("{} %", znode.bytes * 100 / max_buffer.max(1)),
+            ),
+        ]
+    });
+    table(&[title, "Children", "Bytes", "Of the limit"], &rows.collect::<Vec<_>>())
 }
 
 /// The whole tree, and its largest parts.
@@ -44,11 +66,17 @@ fn stored(facts: &UsageFacts) -> String {
             Cell::Znode { path: part.path.clone(), text: part.path.clone() },
             Cell::number(part.below.znodes),
             Cell::number(part.below.bytes),
+            Cell::number(part.writes),
+            Cell::number(part.sessions),
         ]
     });
-    html.push_str(&table(&["Below", "Znodes", "Bytes of data"], &rows.collect::<Vec<_>>()));
+    html.push_str(&table(
+        &["Below", "Znodes", "Bytes of data", "Writes", "Sessions"],
+        &rows.collect::<Vec<_>>(),
+    ));
     html.push_str(&note(
-        "The first two levels, the largest parts. Znodes and bytes are those below the path, at any depth.",
+        "The first two levels, the largest parts. All counts are of what lies below the path, at any depth: \
+         writes since this server loaded its tree, and sessions with ephemerals there.",
     ));
     if facts.cut {
         html.push_str(&note("These levels are too wide to be looked through: a larger part may be missing."));

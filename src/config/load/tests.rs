@@ -57,6 +57,29 @@ fn with(lines: &str) -> String {
 }
 
 #[test]
+fn a_second_site_is_made_of_observers() {
+    let site = |lines: &str| {
+        let members = "initLimit=5\nsyncLimit=2\nserver.1=a:1:2\nserver.2=b:1:2\nserver.4=d:1:2:observer\nserver.5=e:1:2:observer";
+        load_files(&[("/c/zoo.cfg", &with(&format!("{members}\n{lines}"))), ("/d/myid", "1")], &[], &[])
+    };
+    let loaded = site("secondSite.servers = 4, 5,\nsecondSite.bandwidth=80");
+    assert!(texts(&loaded, Severity::Warning).concat().contains("do not prove who they are"));
+    let quorum = loaded.settings.unwrap().quorum;
+    assert_eq!((quorum.second_site, quorum.site_bandwidth), ([4, 5].into(), Some(10_000_000)));
+    for (lines, error) in [
+        ("2,4", "server 2 has a vote"),
+        ("4,9", "no line server.9"),
+        ("4:5", "no server's number"),
+        ("4\nreconfigEnabled=true", "reconfigEnabled=false"),
+        ("4\ngroup.1=1:2", "drop the group"),
+        ("4\nsecondSite.bandwidth=1G", "secondSite.bandwidth"),
+    ] {
+        let said = texts(&site(&format!("secondSite.servers={lines}")), Severity::Error).concat();
+        assert!(said.contains(error), "{lines}: {said}");
+    }
+}
+
+#[test]
 fn a_plain_zoo_cfg_becomes_settings() {
     let loaded = load_text(&with(
         "tickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxClientCnxns=0\nsnapshot.compression.method=GZ",

@@ -19,6 +19,7 @@
 //! * A port that was asked for and cannot be had ends the start; the default port that somebody else has
 //!   costs a warning.
 
+mod actions;
 pub mod identity;
 mod members;
 pub mod pages;

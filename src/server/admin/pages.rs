@@ -10,11 +10,13 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use super::actions;
 use super::identity::Known;
 use super::members::ask_members;
 use super::problems::problems;
 use super::search::search;
 use super::source::LiveSource;
+use crate::admin::console::action::Action;
 use crate::admin::console::overview::{Expiry, Follows, Overview};
 use crate::admin::console::sessions::{SessionLine, WatchLine, sessions, watches};
 use crate::admin::console::tree::{Search, Znode, audit_trail, tree};
@@ -86,6 +88,10 @@ impl Looker<'_> {
         self.known.map_or("without identity", |known| known.name.as_str())
     }
 
+    fn operates(&self) -> bool {
+        self.known.is_some_and(|known| known.role >= Some(AdminRole::Operate))
+    }
+
     fn identities(&self) -> Identities {
         let ids: &[Id] = self.known.map_or(&[], |known| known.ids.as_slice());
         ids.into()
@@ -113,8 +119,8 @@ pub fn page(
     let (title, at, body) = match page {
         Page::Style => return typed("text/css; charset=utf-8", console::STYLE),
         Page::Script => return typed("text/javascript; charset=utf-8", console::SCRIPT),
-        Page::Overview => ("Overview", "/", overview(source, front).html()),
-        Page::Sessions => ("Sessions", "/console/sessions", of_sessions(source, shared)),
+        Page::Overview => ("Overview", "/", overview(source, front, looker).html()),
+        Page::Sessions => ("Sessions", "/console/sessions", of_sessions(source, shared, looker)),
         Page::Watches => ("Watches", "/console/watches", of_watches(source)),
         Page::Usage => ("Usage", "/console/usage", of_usage(source, front)),
         Page::Tree => {
@@ -122,9 +128,32 @@ pub fn page(
             (path, "/console/tree", of_tree(path, asked, shared, looker) + &trail.unwrap_or_default())
         }
     };
+    guarded(Reply::html(StatusCode::OK, frame(title, at, source, looker).page(&body)))
+}
+
+/// Asks whether an action is meant, or does it if that is `confirmed`. Returns the page, and the outcome if it was tried.
+pub fn action(
+    action: Action,
+    confirmed: bool,
+    source: &LiveSource<'_>,
+    front: &Front,
+    looker: &Looker<'_>,
+) -> (Reply, Option<Result<(), String>>) {
+    let outcome = confirmed.then(|| match action {
+        Action::EndSession(id) => actions::end_session(front, id),
+        Action::Transfer(to) => actions::transfer(front, Some(to)),
+    });
+    let body = outcome.as_ref().map_or_else(|| action.question(), |outcome| action.outcome(outcome));
+    let status = if matches!(outcome, Some(Err(_))) { StatusCode::CONFLICT } else { StatusCode::OK };
+    (
+        guarded(Reply::html(status, frame(&action.title(), action.origin(), source, looker).page(&body))),
+        outcome,
+    )
+}
+
+fn frame<'a>(title: &'a str, at: &'a str, source: &LiveSource<'_>, looker: &'a Looker<'_>) -> Frame<'a> {
     let mode = source.serving().then(|| source.server().mode);
-    let frame = Frame { title, at, who: looker.name(), mode, commands: looker.commands };
-    guarded(Reply::html(StatusCode::OK, frame.page(&body)))
+    Frame { title, at, who: looker.name(), mode, commands: looker.commands }
 }
 
 /// What browsers are told about every page.
@@ -132,10 +161,11 @@ fn guarded(reply: Reply) -> Reply {
     reply
         .with(header::CONTENT_SECURITY_POLICY, console::POLICY)
         .with(header::X_FRAME_OPTIONS, "DENY")
-        .with(header::REFERRER_POLICY, "no-referrer")
+        // With `no-referrer` a browser would name no origin for the console's own forms.
+        .with(header::REFERRER_POLICY, "same-origin")
 }
 
-fn overview(source: &LiveSource<'_>, front: &Front) -> Overview {
+fn overview(source: &LiveSource<'_>, front: &Front, looker: &Looker<'_>) -> Overview {
     let now = clock::wall_ms();
     let mut expiries = Vec::new();
     for (port, ends) in front.certificates() {
@@ -165,11 +195,12 @@ fn overview(source: &LiveSource<'_>, front: &Front) -> Overview {
         member,
         followers: learners.into_iter().map(|l| Follows { server: l.server, acked: l.acked }).collect(),
         expiries,
+        operates: looker.operates(),
     }
 }
 
-fn of_sessions(source: &LiveSource<'_>, shared: Option<&Arc<Shared>>) -> String {
-    let Some(shared) = shared else { return sessions(&[], 0) };
+fn of_sessions(source: &LiveSource<'_>, shared: Option<&Arc<Shared>>, looker: &Looker<'_>) -> String {
+    let Some(shared) = shared else { return sessions(&[], 0, false) };
     let now = clock::wall_ms();
     let mut lines = BTreeMap::new();
     let mut total = 0;
@@ -179,6 +210,7 @@ fn of_sessions(source: &LiveSource<'_>, shared: Option<&Arc<Shared>>) -> String 
         who: String::new(),
         timeout_ms: 0,
         ephemerals: 0,
+        watches: None,
         left_ms: None,
     };
     match source.sessions() {
@@ -199,13 +231,14 @@ fn of_sessions(source: &LiveSource<'_>, shared: Option<&Arc<Shared>>) -> String 
     for conn in shared.connections() {
         let Some(line) = lines.get_mut(&conn.session_id()) else { continue };
         line.client = conn.peer.to_string();
+        line.watches = Some(shared.with_watches(|watches| watches.count_of(conn.id)));
         line.timeout_ms = conn.session().map_or(0, |session| i64::from(session.timeout_ms()));
         line.who = conn.login().map(|login| login.principal.clone()).unwrap_or_default();
     }
     for line in lines.values_mut() {
         line.ephemerals = shared.store().tree.ephemerals_of(line.id.0);
     }
-    sessions(&lines.into_values().collect::<Vec<_>>(), total)
+    sessions(&lines.into_values().collect::<Vec<_>>(), total, looker.operates())
 }
 
 fn of_watches(source: &LiveSource<'_>) -> String {
@@ -236,8 +269,7 @@ fn of_usage(source: &LiveSource<'_>, front: &Front) -> String {
 
 /// What the audit files tell of a znode, for whom may operate the server: they name users whatever the ACL says.
 fn records(path: &str, front: &Front, looker: &Looker<'_>) -> Option<RecordsOfZnode> {
-    looker.known.filter(|known| known.role >= Some(AdminRole::Operate))?;
-    let file = front.audit()?.trail().file()?;
+    let file = front.audit().filter(|_| looker.operates())?.trail().file()?;
     of_znode(file, path, CONSOLE_USAGE).ok()
 }
 

@@ -11,6 +11,7 @@ use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 use crate::server::clients::front::Front;
 use crate::types::ServerId;
+use crate::types::usage::is_near;
 
 /// Time before a certificate's end from which on it is a problem, s.
 const CERTIFICATE_ENDS: i64 = 30 * 86_400;
@@ -42,6 +43,29 @@ pub fn problems(front: &Front, member: Option<&MemberFacts>, in_step: &[ServerId
             add(what, "make room: without it nothing can be written any more");
         }
     }
+    switches(front).for_each(|(what, cure)| add(what.to_owned(), cure));
+    let large = front.shared().map(|shared| shared.store().tree.large_znodes(1)).unwrap_or_default();
+    if large.data.iter().chain(&large.lists).any(|znode| is_near(znode.bytes, front.facts.max_buffer)) {
+        add(
+            "a znode or a list of children has reached 80 % of jute.maxbuffer".to_owned(),
+            "see the page Usage",
+        );
+    }
+    if let lag @ SITE_LAG.. = front.metrics.own.site_lag_seconds.get() {
+        add(
+            format!("this copy is {lag} s behind the active site"),
+            "see the network between the sites, and secondSite.bandwidth",
+        );
+    }
+    let under_way = front.shared().map_or(0, |shared| shared.outstanding());
+    if under_way > UNDER_WAY {
+        add(format!("{under_way} requests wait"), "see who asks most on the page Usage, and limit it");
+    }
+    all
+}
+
+/// Problems that a metric above zero stands for: what, and the cure.
+fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)> {
     let own = &front.metrics.own;
     let switches = [
         (
@@ -81,20 +105,7 @@ pub fn problems(front: &Front, member: Option<&MemberFacts>, in_step: &[ServerId
             "see the log; nothing is promised any more",
         ),
     ];
-    for (_, what, cure) in switches.into_iter().filter(|(count, _, _)| *count > 0) {
-        add(what.to_owned(), cure);
-    }
-    if let lag @ SITE_LAG.. = own.site_lag_seconds.get() {
-        add(
-            format!("this copy is {lag} s behind the active site"),
-            "see the network between the sites, and secondSite.bandwidth",
-        );
-    }
-    let under_way = front.shared().map_or(0, |shared| shared.outstanding());
-    if under_way > UNDER_WAY {
-        add(format!("{under_way} requests wait"), "see who asks most on the page Usage, and limit it");
-    }
-    all
+    switches.into_iter().filter(|(count, _, _)| *count > 0).map(|(_, what, cure)| (what, cure))
 }
 
 /// At a leader whose quorum would not survive the next failure: who is away.

@@ -24,6 +24,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
+use super::actions;
 use crate::error::{Code, ExitCode};
 use crate::limits::{RESCUE_LINE, RESCUE_LOOK_MS, RESCUE_MINUTES, RESCUE_PATIENCE_MS};
 use crate::os::clock;
@@ -94,15 +95,13 @@ impl Ask {
         let ["super", session, minutes] = words.as_slice() else {
             return Err("ask `super <session> <minutes>`".to_owned());
         };
-        let digits = session.strip_prefix("0x").unwrap_or(session);
-        let id = u64::from_str_radix(digits, 16).ok().filter(|id| *id != 0);
         let minutes = minutes.parse().ok().filter(|n| (1..=RESCUE_MINUTES).contains(n));
-        match (id, minutes) {
+        match (actions::parse_session(session), minutes) {
             (None, _) => {
                 Err("the session is a number such as 0x100000a1b2c0000; `cons` and `dump` list them".into())
             }
             (_, None) => Err(format!("minutes are 1 to {RESCUE_MINUTES}")),
-            (Some(id), Some(minutes)) => Ok(Ask { session: SessionId(id.cast_signed()), minutes }),
+            (Some(session), Some(minutes)) => Ok(Ask { session, minutes }),
         }
     }
 }
@@ -184,21 +183,15 @@ impl RescueServer {
     /// Has this member hand its leadership over: to the member of this number, or to the one that
     /// is furthest.
     async fn transfer(&self, to: &str) -> Result<(), String> {
-        let ensemble_status =
-            self.front.ensemble_status().ok_or("this server is no member of an ensemble")?;
         let to = match to {
             "" => None,
             number => {
                 Some(ServerId(number.parse().map_err(|_| format!("{number:?} is no server's number"))?))
             }
         };
-        let core = self.front.core().ok_or("the server does not take part yet")?;
-        let outcome = ensemble_status.outcome();
-        core.push(CoreMessage::Member(MemberInput::Transfer { to }));
-        let patience = Duration::from_millis(RESCUE_PATIENCE_MS);
-        let told = tokio::task::spawn_blocking(move || outcome.recv_timeout(patience)).await;
-        let outcome =
-            told.ok().and_then(Result::ok).unwrap_or_else(|| Err("it did not end in time".to_owned()));
+        let front = Arc::clone(&self.front);
+        let told = tokio::task::spawn_blocking(move || actions::transfer(&front, to)).await;
+        let outcome = told.unwrap_or_else(|e| Err(e.to_string()));
         let (result, detail) = match &outcome {
             Ok(()) => (Outcome::Ok, ""),
             Err(why) => (Outcome::Failed, why.as_str()),

@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * Nothing but health and metrics is told to somebody who has shown no identity, unless the port is one of
-//!   this machine alone and nothing was configured; snapshot and restore never are.
+//!   this machine alone and nothing was configured; snapshot, restore and the console's actions never are.
 //! * What changes something is not done for another site's page in somebody's browser, and whatever is done or
 //!   denied is audited.
 //! * The address of whoever asks is that of the socket.
@@ -15,10 +15,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tracing::{info, warn};
 
+use super::actions::parse_session;
 use super::identity::{Authenticator, Known};
 use super::pages::{self, Page};
 use super::snapshots::Snapshots;
 use super::source::{LiveSource, Told};
+use crate::admin::console::action::{Action, END_SESSION, TRANSFER};
 use crate::admin::{Command, answers, json};
 use crate::auth::rules::AdminRole;
 use crate::auth::sasl::Refusal;
@@ -26,6 +28,7 @@ use crate::error::Code;
 use crate::net::http::{HttpRequest, Method, Reply, Site, StatusCode, Taken, header};
 use crate::os::clock;
 use crate::server::clients::front::Front;
+use crate::types::ServerId;
 
 /// The site.
 pub struct AdminSite {
@@ -51,6 +54,8 @@ enum Place<'a> {
     List,
     Command(&'a str),
     Page(Page),
+    EndSession,
+    Transfer,
     Nowhere,
 }
 
@@ -71,7 +76,11 @@ impl AdminSite {
             },
             None => {}
         }
-        Page::of(path).map_or(Place::Nowhere, Place::Page)
+        match path {
+            END_SESSION => Place::EndSession,
+            TRANSFER => Place::Transfer,
+            _ => Page::of(path).map_or(Place::Nowhere, Place::Page),
+        }
     }
 
     fn route(&self, asked: HttpRequest) -> Reply {
@@ -114,6 +123,7 @@ impl AdminSite {
     fn needed(place: &Place<'_>) -> AdminRole {
         match place {
             Place::Command(name) => Command::parse(name).map_or(AdminRole::Read, Command::role),
+            Place::EndSession | Place::Transfer => AdminRole::Operate,
             Place::List | Place::Page(_) | Place::Nowhere => AdminRole::Read,
         }
     }
@@ -134,7 +144,9 @@ impl AdminSite {
             self.denied(asked, known, place, why);
             return Err(Box::new(refuse(StatusCode::FORBIDDEN, place, why)));
         }
-        if is_public(command) || self.open && needed < AdminRole::Restore {
+        let needs_login =
+            needed == AdminRole::Restore || matches!(place, Place::EndSession | Place::Transfer);
+        if is_public(command) || self.open && !needs_login {
             return Ok(());
         }
         let Some(known) = known else { return Err(Box::new(self.unknown(asked, place, None))) };
@@ -187,6 +199,8 @@ impl AdminSite {
             let what = match place {
                 Place::Command(name) => Command::parse(name).map_or("unknown", Command::name),
                 Place::List => "list",
+                Place::EndSession => "end_session",
+                Place::Transfer => "transfer",
                 Place::Page(_) | Place::Nowhere => "page",
             };
             audit.admin(user, Some(peer), what, code, detail);
@@ -195,19 +209,46 @@ impl AdminSite {
 
     fn give(&self, asked: HttpRequest, place: &Place<'_>, known: Option<&Known>) -> Reply {
         let source = LiveSource::new(&self.front, &self.told);
+        let looker =
+            pages::Looker { known, providers: self.authenticator.providers(), commands: &self.commands };
         match place {
             Place::List => Reply::html(StatusCode::OK, self.links()),
-            Place::Page(page) => {
-                let commands = &self.commands;
-                let looker = pages::Looker { known, providers: self.authenticator.providers(), commands };
-                pages::page(*page, &asked, &source, &self.front, &looker)
-            }
+            Place::Page(page) => pages::page(*page, &asked, &source, &self.front, &looker),
+            Place::EndSession | Place::Transfer => self.action(&asked, place, &source, &looker),
             Place::Command(name) => match Command::parse(name) {
                 Some(command) => self.command(command, name, asked, known, &source),
                 None => Reply::json(StatusCode::OK, json::print(&answers::unknown(name))),
             },
             Place::Nowhere => Reply::text(StatusCode::NOT_FOUND, ""),
         }
+    }
+
+    fn action(
+        &self,
+        asked: &HttpRequest,
+        place: &Place<'_>,
+        source: &LiveSource<'_>,
+        looker: &pages::Looker<'_>,
+    ) -> Reply {
+        let action = match place {
+            Place::EndSession => asked.parameter("session").and_then(parse_session).map(Action::EndSession),
+            _ => {
+                asked.parameter("to").and_then(|to| to.parse().ok()).map(|to| Action::Transfer(ServerId(to)))
+            }
+        };
+        let Some(action) = action else {
+            let why = format!("ask for {END_SESSION}?session=0x100000a1b2c0000 or {TRANSFER}?to=2");
+            return refuse(StatusCode::BAD_REQUEST, place, &why);
+        };
+        let (reply, outcome) =
+            pages::action(action, asked.method == Method::POST, source, &self.front, looker);
+        if let Some(outcome) = outcome {
+            let user = looker.known.map(|known| known.name.as_str());
+            let code = if outcome.is_ok() { Code::Ok } else { Code::SystemError };
+            warn!(peer = %asked.peer, who = ?user.unwrap_or_default(), ?outcome, "console: {}", action.title());
+            self.audited(user, asked.peer.ip(), place, code, &action.title());
+        }
+        reply
     }
 
     fn command(

@@ -21,7 +21,7 @@ use crate::metrics::{Gauges, Metrics};
 use crate::server::clients::front::Front;
 use crate::server::ensemble::LearnerNow;
 use crate::server::telemetry::source::WordSource;
-use crate::tree::UsageScan;
+use crate::tree::{SessionScan, UsageScan};
 use crate::types::{ServerRole, SessionId, Zxid};
 
 /// What stands in place of a secret.
@@ -138,7 +138,11 @@ impl AdminSource for LiveSource<'_> {
         let mut scan = UsageScan::new(path, depth, most);
         // The tree is given back between two steps.
         while scan.step(&shared.store().tree) {}
-        Some(UsageFacts { all, cut: scan.is_cut(), largest: scan.largest() })
+        let (cut, mut largest) = (scan.is_cut(), scan.largest());
+        let mut sessions = SessionScan::new(&mut largest);
+        while sessions.step(&shared.store().tree) {}
+        let large = shared.store().tree.large_znodes(most);
+        Some(UsageFacts { all, cut, largest, large, max_buffer: self.plain.front.facts.max_buffer })
     }
 
     fn last_snapshot(&self) -> Option<(Zxid, i64)> {

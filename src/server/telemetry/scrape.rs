@@ -94,6 +94,8 @@ impl Scraper {
             disks: self.disks(),
             world_writable: serving.map(|serving| serving.shared.store().tree.world_writable()),
             subtrees: serving.map(|serving| subtrees(&serving.shared)).unwrap_or_default(),
+            large: serving.map(|serving| serving.shared.store().tree.large_znodes(1)).unwrap_or_default(),
+            max_buffer: self.front.facts.max_buffer,
             limits: limits(&self.front.fair_share),
             audit_enabled: self.audited,
             serving: serving.is_some(),

@@ -21,6 +21,8 @@ pub struct Facts {
     pub logs: PathBuf,
     /// When the server began to be.
     pub started: Instant,
+    /// `jute.maxbuffer`.
+    pub max_buffer: u64,
     client_port: AtomicI32,
     secure_client_port: AtomicI32,
     tick_time: i32,
@@ -51,6 +53,7 @@ impl Facts {
             snapshots: version(&settings.storage.data_dir),
             logs: version(&settings.storage.data_log_dir),
             started: clock::mono(),
+            max_buffer: settings.limits.jute_maxbuffer as u64,
             client_port: AtomicI32::new(or_minus_one(client.client_port)),
             secure_client_port: AtomicI32::new(or_minus_one(client.secure_client_port)),
             tick_time: settings.session.tick_time,

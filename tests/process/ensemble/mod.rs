@@ -27,7 +27,7 @@ use crate::harness::{Group, Plan, Security};
 use crate::support::Kind;
 
 /// Rounds of a scenario: a few in `make test`, many in `make process`.
-fn rounds(few: usize, many: usize) -> usize {
+pub fn rounds(few: usize, many: usize) -> usize {
     if std::env::var("OXKEEPER_PROCESS").is_ok_and(|v| v == "full") { many } else { few }
 }
 

@@ -5,7 +5,7 @@
 //! * What arrives are bytes; the codecs of production make packets of them.
 //! * A notification that cannot leave is replaced by a newer one, as in a queue of length one.
 
-use super::members::Link;
+use super::members::{Link, Process};
 use super::{Event, World};
 use crate::book::id;
 use crate::check::Seen;
@@ -81,22 +81,23 @@ impl World {
         self.tell(at, MemberInput::PeerLost(id(peer)));
     }
 
-    /// A member dials a quorum port.
-    pub(super) fn dial(&mut self, from: Who, link: u64, to: Who) {
+    /// A member dials a quorum port, or the port of a `relay`.
+    pub(super) fn dial(&mut self, from: Who, link: u64, to: Who, relay: bool) {
         let (wait, life) = (2 * self.net.way(from, to), self.machines[from].life);
         let reach = self.net.reaches(from, to, Port::Quorum) && self.net.reaches(to, from, Port::Quorum);
         match reach {
-            true => self.heap.after(wait, Event::Dialled { from, to, link, life }),
+            true => self.heap.after(wait, Event::Dialled { from, to, link, life, relay }),
             // Nobody answers: cnxTimeout.
             false => self.heap.after(5 * SECOND, Event::Refused { who: from, link, life }),
         }
     }
 
     /// A connection request arrives.
-    pub(super) fn dialled(&mut self, from: Who, to: Who, link: u64) {
+    pub(super) fn dialled(&mut self, from: Who, to: Who, link: u64, relay: bool) {
         let life = self.machines[from].life;
-        let listens = self.book.pages[to].role == oxkeeper::types::ServerRole::Leader;
-        let Some(host) = self.machines[to].process.as_mut().filter(|_| listens) else {
+        let leads = self.book.pages[to].role == oxkeeper::types::ServerRole::Leader;
+        let listens = |host: &&mut Process| if relay { host.member.status().serves_observers } else { leads };
+        let Some(host) = self.machines[to].process.as_mut().filter(listens) else {
             let wait = self.net.way(to, from);
             self.heap.after(wait, Event::Refused { who: from, link, life });
             return;

@@ -257,6 +257,7 @@ impl World {
         config.pace = self.plan.pace;
         if self.plan.shape.second_site {
             config.second_site = config.ensemble.observers().collect();
+            config.relays = self.plan.seed % 2 == 1;
         }
         config
     }
@@ -353,7 +354,7 @@ impl World {
                 MemberOutput::Notify { to, note } => self.notify(who, who_of(to), &note),
                 MemberOutput::Heartbeat { to, heartbeat } => self.heartbeat(who, who_of(to), &heartbeat),
                 MemberOutput::Promoted(report) => self.promoted(who, &report),
-                MemberOutput::Dial { link, to, .. } => self.dial(who, link.0, who_of(to)),
+                MemberOutput::Dial { link, to, relay } => self.dial(who, link.0, who_of(to), relay),
                 MemberOutput::Send { link, item } => self.send(who, link.0, item),
                 MemberOutput::Hangup { link, why } => {
                     self.say(|| format!("{} hangs up {link}: {why}", id(who)));

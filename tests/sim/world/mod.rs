@@ -62,7 +62,7 @@ pub enum Event {
     /// An election connection is gone.
     PeerLost { at: Who, peer: Who, life: u32 },
     /// A connection to a quorum port is made, or not.
-    Dialled { from: Who, to: Who, link: u64, life: u32 },
+    Dialled { from: Who, to: Who, link: u64, life: u32, relay: bool },
     /// Bytes arrive at an end of a connection; `None`: it ended.
     Bytes { pipe: u64, end: usize, bytes: Option<Vec<u8>> },
     /// A connection could not be made.
@@ -302,7 +302,9 @@ impl World {
             Event::Timer { who, life } if self.alive(who, life) => self.timer(who),
             Event::Note { from, to, life, bytes } if self.alive(to, life) => self.note(from, to, &bytes),
             Event::PeerLost { at, peer, life } if self.alive(at, life) => self.peer_lost(at, peer),
-            Event::Dialled { from, to, link, life } if self.alive(from, life) => self.dialled(from, to, link),
+            Event::Dialled { from, to, link, life, relay } if self.alive(from, life) => {
+                self.dialled(from, to, link, relay)
+            }
             Event::Bytes { pipe, end, bytes } => self.arrive(pipe, end, bytes),
             Event::Refused { who, link, life } if self.alive(who, life) => {
                 self.link_down(who, link, "refused");

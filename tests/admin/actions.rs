@@ -1,0 +1,66 @@
+//! What the role `operate` may do in the console, and that nobody else may.
+
+use oxkeeper::client::{Blocking, ClientConfig};
+use oxkeeper::types::{Acl, CreateMode, SessionId};
+
+use crate::admin::console::digest;
+use crate::admin::http::{Answer, get, request, start};
+use crate::admin::members::{by_state, group};
+use crate::support::{Kind, Spec};
+
+/// A session with the ephemeral `/lock`, and the page that ends it.
+fn lock_holder(address: &str) -> (Blocking, String) {
+    let session = Blocking::connect(ClientConfig::new(address).expect("an address")).expect("a session").0;
+    let made = session.wait(session.client().create2("/lock", None, &[Acl::open()], CreateMode::Ephemeral));
+    let owner = SessionId(made.expect("created").1.ephemeral_owner);
+    (session, format!("/console/end-session?session={owner}"))
+}
+
+fn ask(port: u16, method: &str, target: &str, who: &str) -> Answer {
+    request(port, method, target, &[("authorization", &format!("digest {who}"))], &[])
+}
+
+#[test]
+fn only_an_operator_ends_a_session_and_only_by_the_consoles_own_form() {
+    let spec = Spec::new()
+        .cfg(&format!("admin.auth.read.1=digest:{}", digest("bob:pw")))
+        .cfg(&format!("admin.auth.operate.1=digest:{}", digest("ops:pw")))
+        .cfg("audit.enable=true");
+    let (server, port) = start(Kind::Oxkeeper, spec).expect("Oxkeeper");
+    let (session, end) = lock_holder(&server.address());
+    let offered = |who| ask(port, "GET", "/console/sessions", who).text().contains(&end);
+    assert!(offered("ops:pw") && !offered("bob:pw"));
+    assert!(ask(port, "GET", &end, "ops:pw").text().contains("method=\"post\""));
+    assert_eq!(request(port, "POST", &end, &[], &[]).status, 401);
+    assert_eq!(ask(port, "POST", &end, "bob:pw").status, 403);
+    let from = |origin: &str| {
+        request(port, "POST", &end, &[("authorization", "digest ops:pw"), ("origin", origin)], &[])
+    };
+    assert_eq!((from("http://other.example").status, from("null").status), (403, 403));
+    assert_eq!(ask(port, "POST", "/console/end-session?session=%3Cb%3E", "ops:pw").status, 400);
+    assert!(session.wait(session.client().exists("/lock", false)).expect("the session lives").is_some());
+
+    assert_eq!(ask(port, "POST", &end, "ops:pw").status, 200);
+    assert!(ask(port, "GET", "/console/tree?path=/lock", "ops:pw").text().contains("no such znode"));
+    assert_eq!(ask(port, "POST", &end, "ops:pw").status, 409);
+    server.logged("end_session");
+}
+
+#[test]
+fn any_member_ends_a_session_and_the_leader_hands_over() {
+    let (mut group, ports) = group(Kind::Oxkeeper).expect("Oxkeeper");
+    let [follower, leader, observer] = [0, 1, 2].map(|n| by_state(&ports)[n].1);
+    let index = ports.iter().position(|port| *port == follower).expect("a follower");
+    let (_session, end) = lock_holder(&group.addresses()[index]);
+    group.wait_level().expect("all have the session");
+    assert_eq!(request(observer, "POST", &end, &[], &[]).status, 401, "an open console only looks");
+    assert_eq!(ask(observer, "POST", &end, "super:secret").status, 200);
+    assert!(get(observer, "/console/tree?path=/lock").text().contains("no such znode"));
+
+    let transfer = format!("/console/transfer?to={}", index + 1);
+    assert!(!get(leader, "/").text().contains(&transfer));
+    assert_eq!(ask(follower, "POST", &transfer, "super:secret").status, 409);
+    assert_eq!(ask(leader, "POST", &transfer, "super:secret").status, 200);
+    group.wait_all().expect("all serve");
+    assert_eq!(get(follower, "/leaderz").status, 200);
+}
