@@ -402,6 +402,7 @@ def members_talk():
         if config == configs[0]:
             add('notification', full[:-1], full[:41], full[:44], full + b'more', full[:35], full[:27], head + struct.pack('>qii', epoch, 2, -1),
                 head + struct.pack('>qii', epoch, 3, 0), head + struct.pack('>qii', epoch, 2, 0x7fffffff))
+    add('notification', b'OXS1' + struct.pack('>iiiqqii', 3, 1, 5, 0x500000007, 0, 40, 2))
     addresses = ['h:3888', '127.0.0.1:3888', '[::1]:3888', 'a:1|b:2', 'a:1|[fe80::1]:2|c:3', '0.0.0.0:3888', '[::]:1|h:2', 'h', ':1', 'h:', 'h:70000', 'h:1:2',
                  '[::1', '[::1]1', 'h:1|', 'a b:1', 'h' * 2044 + ':1', 'h' * 2047 + ':1', '\u00e9:1', '|' * 30]
     for version, address in itertools.product((-65536, -65535), addresses):

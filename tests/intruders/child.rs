@@ -70,6 +70,7 @@ async fn victim(known: &Known) {
         ElectionEvent::Notification { from, note } => {
             println!("event notification {from} round {}", note.election_epoch)
         }
+        ElectionEvent::Heartbeat { from, .. } => println!("event heartbeat {from}"),
         ElectionEvent::PeerLost(_) => {}
     };
     let election =

@@ -157,13 +157,16 @@ fn a_crowd_of_sessions_ends_without_an_election() {
     }
 }
 
+/// In even seeds its client closes it, in odd ones it expires.
 #[test]
 fn a_session_with_many_ephemerals_ends_in_portions() {
-    let mut plan = Plan { faults: Some(Vec::new()), length: 40 * SECOND, ..Plan::of(0) };
-    (plan.shape.crowd, plan.shape.large_session, plan.shape.reconfigures) = (2, true, false);
-    (plan.shape.left, plan.shape.epoch_end) = (None, None);
-    let summary = run(&plan).unwrap_or_else(|what| panic!("{what}"));
-    assert!(summary.leaders == 1 && summary.expired >= 1, "{summary:?}");
+    for seed in 0..2 {
+        let mut plan = Plan { faults: Some(Vec::new()), length: 40 * SECOND, ..Plan::of(seed) };
+        (plan.shape.crowd, plan.shape.large_session, plan.shape.reconfigures) = (2, true, false);
+        (plan.shape.left, plan.shape.epoch_end) = (None, None);
+        let summary = run(&plan).unwrap_or_else(|what| panic!("{what}"));
+        assert!(summary.leaders == 1 && summary.expired > seed, "{summary:?}");
+    }
 }
 
 #[test]

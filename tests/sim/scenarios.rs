@@ -335,7 +335,7 @@ pub const ALL: &[Scenario] = &[
     row("a session with many ephemerals ends in one step", "large-session-ends-at-once", &["I15"], 0)
         .shaped(large_session),
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
-    row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 0)
+    row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 11)
         .shaped(two_sites),
     row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 36),
     row(

@@ -111,7 +111,9 @@ impl Ours {
                 ElectionEvent::Notification { from: sid, note } if sid.0 == from && wanted(&note) => {
                     return note;
                 }
-                ElectionEvent::Notification { .. } | ElectionEvent::PeerLost(_) => {}
+                ElectionEvent::Notification { .. }
+                | ElectionEvent::Heartbeat { .. }
+                | ElectionEvent::PeerLost(_) => {}
             }
         }
     }

@@ -95,7 +95,7 @@ impl Member {
         };
         leader.pause();
         let end = Position { epoch: leader.epoch(), last: leader.committed() };
-        if (leader.is_drained() && sites.standby_holds(end)) || mutant::on("switch-loses-writes") {
+        if (leader.is_drained() && sites.may_switch(end)) || mutant::on("switch-loses-writes") {
             sites.enter(next, now.mono);
             // Clients get their answers before their connections end.
             self.node.finish(now);
@@ -160,6 +160,7 @@ impl Member {
         self.node.look(now);
         self.phase = Phase::Pausing { until: now.mono + Duration::from_millis(HEARTBEAT_MS) };
         self.tell_role(None, *self.promises.current.get(), false, why);
+        self.change_sites(now, |sites| sites.way_back().map(|generation| sites.enter(generation, now.mono)));
         true
     }
 

@@ -199,9 +199,21 @@ impl Sites {
         self.of(self.standby()).any(|(_, heartbeat)| heartbeat.wants_switch)
     }
 
-    /// Does a majority of the standby site hold this durably?
-    pub fn standby_holds(&self, position: Position) -> bool {
-        self.majority(self.standby(), |heartbeat| heartbeat.position >= Some(position))
+    /// May a leader whose history ends here hand over? A majority of the standby site has to hold it durably, and a
+    /// majority of the active site has to hear of the switch.
+    pub fn may_switch(&self, end: Position) -> bool {
+        self.majority(self.standby(), |heartbeat| heartbeat.position >= Some(end))
+            && self.majority(self.active(), |_| true)
+    }
+
+    /// The generation that gives the votes back, if no member of the active site may lead and the standby site has
+    /// more. That happens when the old voters missed a planned switch and elected another leader.
+    pub fn way_back(&self) -> Option<Generation> {
+        let ((own, _), (other, _)) =
+            self.most_advanced(self.active()).zip(self.most_advanced(self.standby()))?;
+        self.generation
+            .next()
+            .filter(|_| !self.may_lead(own) && other > own && self.floor_by_standby().is_some())
     }
 
     /// Does a leader serve in this generation?

@@ -96,13 +96,18 @@ pub mod payload {
 
 /// One notification of an election.
 pub mod notification {
-    use oxkeeper::peer::Notification;
+    use oxkeeper::peer::{Heartbeat, Notification};
 
     pub fn decode(data: &[u8]) -> bool {
-        matches!(Notification::decode(data), Ok(Some(_)))
+        Heartbeat::decode(data).is_some() || matches!(Notification::decode(data), Ok(Some(_)))
     }
 
     pub fn check(data: &[u8]) {
+        if let Some(heartbeat) = Heartbeat::decode(data) {
+            let mut again = Vec::new();
+            heartbeat.encode(&mut again);
+            return assert_eq!(Heartbeat::decode(&again), Some(heartbeat));
+        }
         let Ok(Some(note)) = Notification::decode(data) else { return };
         let mut again = Vec::new();
         note.encode(&mut again);

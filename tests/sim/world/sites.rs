@@ -134,7 +134,7 @@ impl World {
         let Some(Promoting { generation, outage, stage: Stage::Asking { held }, .. }) = self.promotion else {
             return;
         };
-        if Generation::of(epoch) != generation {
+        if Generation::of(epoch) < generation {
             return;
         }
         self.set_stage(Stage::Promoted);
@@ -150,6 +150,13 @@ impl World {
                 .1
                 .for_each(|old| self.book.pages[old].least_epoch = generation.first_epoch());
             self.cut_history(kept);
+            // Like any member that stood still, it would first apply what waits in its socket: the part that is cut here.
+            for member in self.sites(generation).0 {
+                if self.machines[member].paused > self.heap.now() {
+                    self.die(member, false);
+                    self.heap.at(self.machines[member].paused, Event::Start { who: member });
+                }
+            }
         }
     }
 

@@ -110,6 +110,19 @@ fn a_planned_switch_that_does_not_complete_lets_writes_go_on() {
 }
 
 #[test]
+fn voters_that_miss_a_planned_switch_get_their_votes_back_and_lose_nothing() {
+    let mut room = two_sites();
+    assert_eq!(room.elect(), 3);
+    room.cut_off(&[1, 2]);
+    assert_eq!(promote(&mut room, 4, PLANNED), Verdict::UnderWay);
+    room.pass(3000);
+    assert_eq!((generation(&room, 4), generation(&room, 1)), (1, 0));
+    write(&mut room, 1, "/meanwhile");
+    room.cut_off(&[]);
+    assert!(FIRST.contains(&room.elect()) && generation(&room, 1) == 2 && room.exists(4, "/meanwhile"));
+}
+
+#[test]
 fn a_majority_is_needed_and_its_most_advanced_copy_leads() {
     let mut room = two_sites();
     kill(&mut room, &[5, 6]);
