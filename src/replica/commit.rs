@@ -28,6 +28,7 @@ use crate::disk::Durable;
 use crate::error::Code;
 use crate::limits::{APPLY_BATCH, STEP_WORK};
 use crate::proto::{OpCode, error_reply};
+use crate::session::EXPIRED;
 use crate::tree::Changes;
 use crate::txn::{Record, Txn, kind};
 use crate::types::stages::StageTimes;
@@ -238,6 +239,13 @@ impl Node {
     fn session_effects(&mut self, store: &mut Store, pending: &Pending) {
         let id = pending.record.header.client_id;
         match pending.record.txn {
+            Txn::CreateSession { timeout: EXPIRED } if store.sessions.contains_key(&id) => {
+                store.sessions.insert(id, EXPIRED);
+                // Its client must not see its own ephemerals go.
+                if let Some(conn) = self.session_conns.remove(&SessionId(id)) {
+                    self.drop_conn(&conn, "its session ended");
+                }
+            }
             Txn::CreateSession { timeout } => {
                 store.sessions.insert(id, timeout);
                 self.note_global(SessionId(id));

@@ -104,8 +104,7 @@ impl Node {
         }
     }
 
-    /// Ends a session. In portions only if its client gave it up (requests of clients have numbers from 1) and it has
-    /// many ephemerals: a session that a leader ends may be taken up again under the next one, with all that it has.
+    /// Ends a session, in portions if it has many ephemerals. `xid` is 0 unless its client asks for it.
     pub(super) fn close_session(
         &mut self,
         id: SessionId,
@@ -117,7 +116,7 @@ impl Node {
         if matches!(source, Source::Own) {
             self.reaper.close_begins();
         }
-        if xid != 0 && self.ends_in_portions(id) {
+        if self.ends_in_portions(id) {
             self.begin_to_end(id, xid, source, received, now);
         } else {
             self.propose_close(id, xid, source, received, now);

@@ -1,12 +1,12 @@
-//! The end of a session with many ephemerals, if its client closes it.
+//! The end of a session with many ephemerals.
 //!
 //! One transaction for all of them would hold up everybody, and could be longer than what ZooKeeper's servers read.
 //! So the ephemerals go in portions, each by a transaction of its own, and the session ends behind them.
 //!
 //! # Invariants
 //!
-//! * Nobody can take the session up again with a part of its ephemerals, also if the leader dies between two portions:
-//!   its client gave it up. A session that ends for its silence goes by one transaction.
+//! * Nobody can take the session up again with a part of its ephemerals, also if the leader dies between two portions.
+//!   Either its client gave it up, or a transaction before the first portion has set its time-out to [`EXPIRED`].
 //! * From the first portion on the session is closing: nothing of it is admitted any more.
 //! * A portion is proposed when the one before it is applied: the tree then holds exactly what is left.
 //! * The close comes last, and takes what was under way when the session began to end.
@@ -14,6 +14,8 @@
 use super::node::Node;
 use super::pipeline::Source;
 use super::session_ends::SessionEnd;
+use crate::session::EXPIRED;
+use crate::txn::{Txn, kind};
 use crate::types::{Instant, Now, SessionId, mutant};
 
 impl Node {
@@ -33,6 +35,16 @@ impl Node {
         now: Now,
     ) {
         self.shared.sessions.lock().set_closing(id);
+        let resumable = self.shared.store().sessions.get(&id.0).is_some_and(|timeout| *timeout != EXPIRED);
+        if xid == 0 && resumable {
+            self.admit_own(
+                id,
+                kind::CREATE_SESSION,
+                Txn::CreateSession { timeout: EXPIRED },
+                Source::Own,
+                now,
+            );
+        }
         self.session_ends.0.push_back(SessionEnd { id, xid, source, received, portion: self.last_proposed });
         self.continue_ends(now);
     }

@@ -10,4 +10,4 @@ mod id;
 mod tracker;
 
 pub use id::{IdSource, password};
-pub use tracker::{ExpirySets, Session, Tracker};
+pub use tracker::{EXPIRED, ExpirySets, Session, Tracker};

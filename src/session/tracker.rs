@@ -14,6 +14,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
+/// The stored time-out of a session whose end has begun. It is not renewed, and expires with the next tick.
+pub const EXPIRED: i32 = 0;
+
 /// A live session, shared with the connection that holds it.
 #[derive(Debug)]
 pub struct Session {
@@ -130,7 +133,11 @@ impl Tracker {
     /// Changes the time-out, as a renewal with another value does, and touches. A shorter
     /// deadline needs an earlier bucket at once; a later one is corrected when its turn comes.
     pub fn retime(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Option<Arc<Session>> {
-        let session = self.sessions.get(&id).filter(|s| !s.is_closing())?.clone();
+        let session = self
+            .sessions
+            .get(&id)
+            .filter(|s| !s.is_closing() && s.timeout_ms() != EXPIRED.unsigned_abs())?
+            .clone();
         let before = session.timeout_ms.swap(timeout_ms, Ordering::Relaxed);
         session.touch(now);
         if timeout_ms < before {

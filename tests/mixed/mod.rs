@@ -10,6 +10,7 @@
 mod cell;
 mod control;
 mod held;
+mod large_session;
 mod matrix;
 mod migration;
 mod observers;

@@ -89,7 +89,7 @@ impl Shape {
             linear: rng.below(2) == 0,
             local: false,
             read_only: false,
-            crowd: 0,
+            crowd: if seed % 25 == 24 { 300 } else { 0 },
             large_session: false,
         }
         .with_modes(&mut rng)

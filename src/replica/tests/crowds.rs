@@ -3,7 +3,9 @@
 use super::ensemble::Ensemble;
 use super::*;
 use crate::limits::{CLOSES_UNDER_WAY, REAPED_AT_ONCE, STEP_WORK};
-use crate::types::SessionId;
+use crate::peer::Touch;
+use crate::session::EXPIRED;
+use crate::types::{LinkId, SessionId};
 
 /// Creates below `/` in one multi: more than a step.
 fn much() -> Request<'static> {
@@ -131,15 +133,34 @@ fn many_ephemerals_of_a_closed_session_go_in_portions_and_then_it_ends() {
     assert_eq!(w.frames(&watcher).len(), 1, "and its watcher of the znode");
 }
 
-/// Its client may take it up again at the next leader, and must find all or nothing.
+/// Its client may come back under the next leader, and must find all of its ephemerals or no session.
 #[test]
-fn a_session_that_the_server_ends_loses_all_its_ephemerals_at_once() {
+fn a_session_that_the_server_ends_is_marked_before_its_first_portion() {
     let (mut w, a) = with_a_large_session();
-    w.node.handle(Input::CloseSession(a.session_id()), w.now);
-    assert_eq!((w.shared.store().tree.ephemerals_count(), w.node.under_way()), (35, 1));
+    let id = a.session_id();
+    w.node.handle(Input::CloseSession(id), w.now);
+    for left in [35, 25, 15, 5] {
+        w.sync();
+        let store = w.shared.store();
+        assert_eq!((store.tree.ephemerals_count(), store.sessions[&id.0]), (left, EXPIRED));
+        assert_eq!(a.phase(), Phase::Closed);
+        drop(store);
+        w.node.handle_timeout(w.now);
+    }
     w.sync();
     let store = w.shared.store();
     assert_eq!((store.tree.ephemerals_count(), store.sessions.len()), (0, 0));
+}
+
+#[test]
+fn the_next_leader_renews_no_marked_session_and_ends_it() {
+    let mut w = World::member(1, |_| {});
+    let sessions = HashMap::from([(5, EXPIRED), (6, 4000)]);
+    w.node.replace(Recovered { tree: Tree::new(w.shared.config().tree), sessions }, w.now);
+    w.node.lead(3, w.now);
+    let lives = [5, 6]
+        .map(|id| w.node.revalidate(LinkId(2), Touch { session: SessionId(id), timeout: 4000 }, w.now).valid);
+    assert_eq!((lives, ticks_to_the_end(&mut w)), ([false, true], 1));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A crowd: many sessions with ephemerals, of one member's clients, that fall silent at once.
+//! A crowd: many sessions with ephemerals and watches, of one member's clients, that fall silent at once.
 //!
 //! # Invariants
 //!
@@ -30,6 +30,8 @@ const EPHEMERALS_OF_FIRST: usize = 500;
 #[derive(Default)]
 pub struct Crowd {
     who: usize,
+    /// The process that has its connections.
+    life: u32,
     conns: Vec<Arc<Conn>>,
     step: u32,
 }
@@ -42,6 +44,14 @@ impl Wake for NoWake {
 impl World {
     /// It connects, makes its ephemerals, and is gone without a word.
     pub(super) fn crowd(&mut self) {
+        let who = if self.crowd.step == 0 { self.book.leader() } else { Some(self.crowd.who) };
+        if let Some(until) = who.map(|who| self.machines[who].paused).filter(|until| *until > self.heap.now())
+        {
+            return self.heap.at(until, Event::Crowd);
+        }
+        if !self.alive(self.crowd.who, self.crowd.life) {
+            self.crowd.conns.clear();
+        }
         self.crowd.step += 1;
         match self.crowd.step {
             1 => self.crowd_connects(),
@@ -53,7 +63,7 @@ impl World {
 
     fn crowd_connects(&mut self) {
         let Some(who) = self.book.leader() else { return };
-        self.crowd.who = who;
+        (self.crowd.who, self.crowd.life) = (who, self.machines[who].life);
         let peer = "10.2.0.1:5000".parse().expect("an address");
         let request = ConnectRequest {
             protocol_version: 0,
@@ -75,6 +85,11 @@ impl World {
 
     fn crowd_creates(&mut self) {
         for (n, conn) in self.crowd.conns.clone().iter().enumerate() {
+            for i in 0..EPHEMERALS {
+                let watch =
+                    Request::Exists { path: format!("/crowd-{}-{i}", n / 10 * 10 + 10).into(), watch: true };
+                self.crowd_sends(conn, &frame(1, OpCode::Exists, &watch));
+            }
             self.crowd_sends(conn, &creates(1, &format!("/crowd-{n}"), EPHEMERALS));
         }
         if let Some(first) = self.crowd.conns.first().cloned().filter(|_| self.plan.shape.large_session) {
@@ -85,12 +100,9 @@ impl World {
     }
 
     fn crowd_leaves(&mut self) {
-        if let Some(first) = self.crowd.conns.first().cloned().filter(|_| self.plan.shape.large_session) {
-            let mut body = Vec::new();
-            let mut w = Writer::new(&mut body);
-            w.i32(100);
-            w.i32(OpCode::CloseSession.number());
-            self.crowd_sends(&first, &body);
+        let closes = self.plan.shape.large_session && self.plan.seed.is_multiple_of(2);
+        if let Some(first) = self.crowd.conns.first().cloned().filter(|_| closes) {
+            self.crowd_sends(&first, &frame(100, OpCode::CloseSession, &Request::CloseSession));
         }
         for conn in std::mem::take(&mut self.crowd.conns) {
             self.tell(self.crowd.who, MemberInput::Client(Input::Gone { conn }));
@@ -126,10 +138,14 @@ fn creates(xid: i32, path: &str, count: usize) -> Vec<u8> {
         };
         MultiOp { op: OpCode::Create, request }
     };
+    frame(xid, OpCode::Multi, &Request::Multi((0..count).map(create).collect()))
+}
+
+fn frame(xid: i32, op: OpCode, request: &Request<'_>) -> Vec<u8> {
     let mut body = Vec::new();
     let mut w = Writer::new(&mut body);
     w.i32(xid);
-    w.i32(OpCode::Multi.number());
-    Request::Multi((0..count).map(create).collect()).encode_record(&mut body);
+    w.i32(op.number());
+    request.encode_record(&mut body);
     body
 }
