@@ -12,14 +12,15 @@
 //!   [`OUTGOING_HIGH_WATER`] no further frame is looked at; above [`OUTGOING_HARD`]
 //!   the connection ends.
 //! * Of a long answer the connection has one portion at a time. After each portion, and after each part of the work
-//!   for a long answer, the other connections of the thread have their turn.
+//!   for a long answer, the other connections of the thread have their turn; so they have after each read of a client that
+//!   is over its limit.
 //! * What one read brought goes to the core in one piece, and its answers to the
 //!   socket in one write, whenever the socket takes it.
 //! * [`Service::closed`] is called exactly once, also when the task is dropped.
 
 use std::future::Future;
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
@@ -171,6 +172,9 @@ where
                     0 => return Poll::Ready(CloseReason::PeerClosed),
                     n => self.take_in(n, scratch),
                 },
+            }
+            if self.service.is_over_limit(self.place.client()) {
+                return yield_to_sockets(cx);
             }
         }
         cx.waker().wake_by_ref(); // this peer sends without a pause, or its answer is long: others first
@@ -434,6 +438,14 @@ where
             }
         }
     }
+}
+
+/// The task goes on when the runtime has looked at the sockets of all others. One that only wakes itself comes before those.
+fn yield_to_sockets<T>(cx: &mut Context<'_>) -> Poll<T> {
+    if pin!(tokio::task::yield_now()).poll(cx).is_ready() {
+        cx.waker().wake_by_ref();
+    }
+    Poll::Pending
 }
 
 impl<S, V> Future for Connection<S, V>

@@ -235,6 +235,11 @@ pub trait Service: Send + Sync + 'static {
     /// Asked before each frame and after each wake.
     fn flow(&self, client: &Self::Client) -> Flow;
 
+    /// Does the client ask for more than its share? Asked after each read.
+    fn is_over_limit(&self, _client: &Self::Client) -> bool {
+        false
+    }
+
     /// Bytes that are outgoing.
     fn outgoing_len(&self, client: &Self::Client) -> usize;
 

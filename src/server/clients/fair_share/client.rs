@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -25,8 +25,8 @@ pub struct Client {
     state: Mutex<State>,
     /// Bytes of answers that are not charged yet.
     answered: AtomicU64,
-    /// So much waits that nothing more is read.
-    full: AtomicBool,
+    /// Memory of all requests that wait.
+    waiting_bytes: AtomicUsize,
 }
 
 /// What belongs to the order of its requests.
@@ -87,7 +87,12 @@ impl Client {
 
     /// Does so much wait that nothing more may be read?
     pub fn is_full(&self) -> bool {
-        self.full.load(Ordering::Relaxed)
+        self.waiting_bytes.load(Ordering::Relaxed) >= DELAYED_AND_REFUSED_BYTES
+    }
+
+    /// Does a request wait?
+    pub fn has_waiting(&self) -> bool {
+        self.waiting_bytes.load(Ordering::Relaxed) > 0
     }
 
     /// Puts a request behind those that wait; when the first of them is due.
@@ -133,8 +138,7 @@ impl Client {
     }
 
     fn note_size(&self, state: &State) {
-        let full = state.delayed_bytes + state.refused_bytes >= DELAYED_AND_REFUSED_BYTES;
-        self.full.store(full, Ordering::Relaxed);
+        self.waiting_bytes.store(state.delayed_bytes + state.refused_bytes, Ordering::Relaxed);
     }
 
     /// When a request may go on, by all the meters that it counts for. What goes on is charged.

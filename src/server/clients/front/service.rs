@@ -260,6 +260,11 @@ impl Service for Front {
         if hold { Flow::Hold } else { Flow::Read }
     }
 
+    #[inline]
+    fn is_over_limit(&self, conn: &Conn) -> bool {
+        self.fair_share.is_on() && self.fair_share.known(conn.id).is_some_and(|client| client.has_waiting())
+    }
+
     fn outgoing_len(&self, conn: &Conn) -> usize {
         conn.outgoing_len()
     }
