@@ -295,20 +295,30 @@ fn check_own_line(given: &ParsedValues, settings: &mut Settings, findings: &mut 
     settings.quorum.peer_type = role;
     let Some(listed) = own.and_then(|m| m.client) else { return };
     if let Some(port) = settings.client.client_port {
-        let host = settings.client.client_port_address.as_ref();
-        let key = match host {
-            _ if port != listed.port => Some("clientPort"),
-            Some(h) if h != &listed.host && h != "0.0.0.0" => Some("clientPortAddress"),
-            _ => None,
-        };
-        if let Some(key) = key {
-            let what = format!("differs from {}:{} in server.{id}", listed.host, listed.port);
-            let cure = "keep one of them: the server line says host:port behind its semicolon";
-            findings.error(&at(given, key), key, what, cure);
+        let what = format!("differs from {}:{} in server.{id}", listed.host, listed.port);
+        let cure = "keep one of them: the server line says host:port behind its semicolon";
+        let host = settings.client.client_port_address.as_deref();
+        let key = "clientPortAddress";
+        match host.filter(|host| *host != listed.host && *host != "0.0.0.0") {
+            _ if port != listed.port => findings.error(&at(given, "clientPort"), "clientPort", what, cure),
+            Some(host) if may_mean(host, &listed.host) => {
+                findings.warn(&at(given, key), key, format!("{what}, which is followed"), cure);
+            }
+            Some(_) => findings.error(&at(given, key), key, what, cure),
+            None => {}
         }
     }
     settings.client.client_port = Some(listed.port);
     settings.client.client_port_address = Some(listed.host).filter(|host| host != "0.0.0.0");
+}
+
+/// May `host` be another spelling of the server line's? ZooKeeper compares what they resolve to; nothing is resolved here.
+fn may_mean(host: &str, listed: &str) -> bool {
+    match (host.parse::<std::net::IpAddr>(), listed.parse::<std::net::IpAddr>()) {
+        (Ok(host), Ok(listed)) => host == listed || host.is_unspecified(),
+        (Err(_), Ok(listed)) => !listed.is_unspecified(),
+        (_, Err(_)) => true,
+    }
 }
 
 /// What is worth saying about a JAAS file.

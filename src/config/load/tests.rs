@@ -401,6 +401,13 @@ fn the_own_server_line_decides_the_client_address() {
     assert_eq!(s.quorum.peer_type, super::super::quorum::MemberKind::Participant);
     let loaded = run("dataDir=/d\nclientPort=2181\nserver.1=h:1:2;2182");
     assert!(texts(&loaded, Severity::Error)[0].contains("differs from 0.0.0.0:2182 in server.1"));
+    let starts = |host: &str, listed: &str| {
+        let text =
+            format!("dataDir=/d\nclientPort=2182\nclientPortAddress={host}\nserver.1=h:1:2;{listed}:2182");
+        texts(&run(&text), Severity::Error).is_empty()
+    };
+    assert!(starts("127.0.0.1", "localhost") && starts("localhost", "127.0.0.1"));
+    assert!(!starts("10.0.0.1", "10.0.0.2") && !starts("localhost", "0.0.0.0"));
 }
 
 #[test]
