@@ -1,6 +1,6 @@
 //! The console in a real browser: what it shows, to whom, and that nothing a client wrote becomes markup.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -9,6 +9,8 @@ use oxkeeper::types::{Acl, CreateMode, Id, perms};
 
 use crate::admin::commands::liven_up;
 use crate::admin::http::{get, request, start};
+use crate::admin::members::{by_state, group};
+use crate::harness::load::{By, Shape};
 use crate::harness::pki::has;
 use crate::need;
 use crate::support::dirs::Dir;
@@ -41,7 +43,7 @@ impl Browser {
             "--disable-component-update",
             "--disable-sync",
             "--hide-scrollbars",
-            "--window-size=1200,900",
+            "--window-size=1200,1150",
         ]);
         command.arg(format!("--user-data-dir={}", self.0.path().display())).args(args);
         let (status, printed) = process::run(command, None, LIMIT).expect("the browser runs");
@@ -58,11 +60,6 @@ impl Browser {
     pub fn screenshot(&self, url: &str, file: &Path) {
         self.run(&["--virtual-time-budget=2000", &format!("--screenshot={}", file.display()), url]);
     }
-}
-
-/// Where pictures for the documentation are wanted.
-pub fn screenshots() -> Option<PathBuf> {
-    std::env::var_os("OXKEEPER_SCREENSHOTS").map(PathBuf::from)
 }
 
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
@@ -224,13 +221,33 @@ fn the_audit_trail_of_a_znode_is_shown_to_operators() {
     assert_eq!((status.code(), operations), (Some(0), vec!["delete", "create"]), "{said}");
 }
 
-/// Requests now more and now less, so that the charts have something to show.
-fn keep_busy(session: &Blocking, length: Duration) {
-    let (client, begun) = (session.client(), Instant::now());
-    while begun.elapsed() < length {
-        let wave = (begun.elapsed().as_secs_f64() / 12.0).sin() * 8.0 + 10.0;
-        session.wait(client.set("/app/config", Some(b"{\"tick\": 2000}"), -1)).expect("written");
-        std::thread::sleep(Duration::from_micros((wave * 1000.0) as u64));
+/// Pictures for the documentation: three members under load.
+fn take_pictures(browser: &Browser, dir: &Path) {
+    let (group, ports) = group(Kind::Oxkeeper).expect("Oxkeeper");
+    let port = by_state(&ports)[1].1;
+    let leader = ports.iter().position(|admin| *admin == port).expect("a leader");
+    let session = liven_up(&group.addresses()[leader]);
+    plant(&session);
+    session
+        .wait(session.client().create(
+            "/app/state",
+            Some(&vec![b'x'; 900_000]),
+            &[Acl::open()],
+            CreateMode::Persistent,
+        ))
+        .expect("created");
+    let _load = group.load(By::Rust, &Shape::default()).expect("a load");
+    std::thread::sleep(Duration::from_secs(100));
+    for (name, path) in [
+        ("overview", "/"),
+        ("sessions", "/console/sessions"),
+        ("watches", "/console/watches"),
+        ("tree", "/console/tree?path=/app"),
+        ("usage", "/console/usage"),
+        ("forbidden", "/console/tree?path=/app/secret"),
+    ] {
+        browser
+            .screenshot(&format!("http://127.0.0.1:{port}{path}"), &dir.join(format!("console-{name}.png")));
     }
 }
 
@@ -240,6 +257,11 @@ fn a_real_browser_shows_the_console() {
     let (server, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     let session = liven_up(&server.address());
     plant(&session);
+    let large = format!("/{HOSTILE}/{HOSTILE}");
+    session
+        .wait(session.client().create(&large, Some(&[b'<'; 5000]), &[Acl::open()], CreateMode::Ephemeral))
+        .expect("created");
+    session.wait(session.client().exists(&large, true)).expect("watched");
     let url = |path: &str| format!("http://127.0.0.1:{port}{path}");
     let overview = browser.dom(&url("/"));
     assert!(overview.contains("<h1>Overview</h1>") && overview.contains("standalone"), "{overview}");
@@ -254,21 +276,14 @@ fn a_real_browser_shows_the_console() {
     let tree = browser.dom(&url(&format!("/console/tree?path=/{hostile}")));
     assert!(!tree.contains("<title>owned") && !tree.contains("<img"), "{tree}");
     assert!(tree.contains("&lt;/pre&gt;&lt;script&gt;"), "{tree}");
-    for page in [&overview, &sessions, &watches, &tree] {
-        assert!(!page.contains("Content Security Policy") && !page.contains("Refused to"), "{page}");
+    let [usage, found] =
+        ["/console/usage", "/console/tree?path=/&find=%3Cimg"].map(|path| browser.dom(&url(path)));
+    assert!([&watches, &usage, &found].iter().all(|page| page.contains("&lt;img src=x")));
+    for page in [&overview, &sessions, &watches, &tree, &usage, &found] {
+        let errors = ["Content Security Policy", "Refused to", "Uncaught", "<img src=\"x\""];
+        assert!(!errors.iter().any(|error| page.contains(error)), "{page}");
     }
-    // For the documentation, on request.
-    if let Some(dir) = screenshots() {
-        keep_busy(&session, Duration::from_secs(100));
-        for (name, path) in [
-            ("overview", "/"),
-            ("sessions", "/console/sessions"),
-            ("watches", "/console/watches"),
-            ("tree", "/console/tree?path=/app"),
-            ("usage", "/console/usage"),
-            ("forbidden", "/console/tree?path=/app/secret"),
-        ] {
-            browser.screenshot(&url(path), &dir.join(format!("console-{name}.png")));
-        }
+    if let Some(dir) = std::env::var_os("OXKEEPER_SCREENSHOTS") {
+        take_pictures(&browser, Path::new(&dir));
     }
 }

@@ -3,7 +3,6 @@
 use oxkeeper::admin::Command;
 
 use crate::admin::commands::{compared, differences, liven_up};
-use crate::admin::console::{Browser, screenshots};
 use crate::admin::http::{get, request};
 use crate::harness::group::{Group, Plan};
 use crate::need;
@@ -22,6 +21,7 @@ pub fn group(kind: Kind) -> Result<(Group, Vec<u16>), String> {
             format!("admin.serverPort={port}"),
             crate::admin::snapshots::SUPER.to_owned(),
         ];
+        group.lines.extend(group.members.iter().map(|m| format!("{};{}", m.server_line(), m.address())));
         group.launch(id)?;
         admin.push(port);
     }
@@ -90,6 +90,7 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
         assert_eq!(ensemble.matches("3.9.5-oxkeeper").count(), 3, "{page}");
         assert!(!page.contains("no answer"), "{page}");
     }
+    assert!(get(of_ox[2].1, "/").text().contains(">follower<"), "each member answers for itself");
 
     // No member's data can be replaced behind the others' backs.
     let restore = |who: &str| request(leader, "POST", "/commands/restore", &[("authorization", who)], b"x");
@@ -100,8 +101,4 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
     let snapshot =
         request(leader, "GET", "/commands/snapshot", &[("authorization", "digest super:secret")], &[]);
     assert_eq!((snapshot.status, snapshot.body.starts_with(b"ZKSN")), (200, true));
-
-    if let (Some(dir), Ok(browser)) = (screenshots(), Browser::new()) {
-        browser.screenshot(&format!("http://127.0.0.1:{leader}/"), &dir.join("console-ensemble.png"));
-    }
 }

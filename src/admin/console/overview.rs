@@ -191,7 +191,7 @@ impl Overview {
                 Cell::text(if line.role == MemberKind::Participant { "participant" } else { "observer" }),
                 Cell::text(addresses.join(" | ")),
                 self.state(member, server),
-                Cell::text(self.lag(server, said.map(|told| told.zxid))),
+                Cell::text(self.lag(member, server, said.map(|told| told.zxid))),
                 text(|told| &told.connections),
                 text(|told| &told.latency),
                 text(|told| &told.version),
@@ -231,7 +231,11 @@ impl Overview {
     }
 
     /// How far a member that shows this transaction is behind the one that has most.
-    fn lag(&self, server: ServerId, shown: Option<Zxid>) -> String {
+    fn lag(&self, member: &MemberFacts, server: ServerId, shown: Option<Zxid>) -> String {
+        // Members answer at different moments: one may show more than the leader did.
+        if member.leader == Some(server) {
+            return "none".to_owned();
+        }
         // What a follower has acknowledged counts, if it is more than it shows by now.
         let acked = self.followers.iter().find(|f| f.server == server).map(|f| f.acked);
         let Some(at) = acked.max(shown) else { return String::new() };

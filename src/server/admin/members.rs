@@ -34,6 +34,7 @@ pub fn ask_members(facts: &MemberFacts, port: Option<u16>) -> BTreeMap<ServerId,
     let mut waiting = 0;
     for (id, member) in &facts.ensemble.members {
         let server = ServerId(i64::try_from(*id).unwrap_or(i64::MAX));
+        let port = port.filter(|_| !shares_host(member, facts.ensemble.members.values()));
         let Some((host, port)) = clients_of(member, port).filter(|_| server != facts.me) else { continue };
         let Ok(permit) = ASKING.try_acquire() else { break };
         let answers = answers.clone();
@@ -56,6 +57,12 @@ pub fn ask_members(facts: &MemberFacts, port: Option<u16>) -> BTreeMap<ServerId,
         }
     }
     all
+}
+
+/// Members of one host cannot all serve at the same port: who answers there is not known.
+fn shares_host<'a>(member: &'a Member, all: impl Iterator<Item = &'a Member>) -> bool {
+    let host = |member: &'a Member| member.addresses.first().map(|address| &address.host);
+    all.filter(|other| host(other) == host(member)).count() > 1
 }
 
 /// Where a member serves clients without TLS.
@@ -87,5 +94,7 @@ mod tests {
         assert_eq!(clients_of(&member(Some(("10.0.0.2", 2182))), None), at("10.0.0.2", 2182));
         assert_eq!(clients_of(&member(None), Some(2181)), at("zk2", 2181));
         assert_eq!(clients_of(&member(None), None), None, "this server has no plain port either");
+        let both = [member(None), member(None)];
+        assert!(shares_host(&both[0], both.iter()) && !shares_host(&both[0], both[..1].iter()));
     }
 }
