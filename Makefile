@@ -13,7 +13,7 @@ PLAIN   = $(CARGO) test --config 'profile.dev.package.oxkeeper.opt-level=0' --lo
 
 help:       ## this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 18
-	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (of make run), ARGS=... (make bench, clients, fuzz)"
+	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (of make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, clients, fuzz)"
 
 run: quick  ## build and start three servers with Kerberos and TLS and a KDC of their own, in ./run
 	@PORT=$(PORT) packaging/run-ensemble.sh $(RUN) $(OX)
@@ -42,7 +42,7 @@ image:      ## the container image, an OCI layout in ./dist/image and oxkeeper-i
 
 package-test: package ## the packages installed, upgraded and removed in fresh roots, the server started from there
 	@packaging/setup.sh all
-	@tests/packages/roots.sh
+	@. packaging/arch.sh; if [ -z "$$CROSS" ]; then tests/packages/roots.sh; else $(MAKE) quick && tests/packages/emulated.sh $(OX); fi
 
 setup:      ## install what building and testing need, as far as this machine allows
 	@packaging/setup.sh all

@@ -5,9 +5,12 @@
 #   packaging/package.sh                everything
 #   packaging/package.sh image          the container image alone (make image)
 #   packaging/package.sh stage BINARY   only what is generated, for a binary that is there (the tests do that)
+#
+# ARCH=arm64 or ARCH=amd64 builds for that architecture, whichever this machine has.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 MODE=${1:-all}
+. packaging/arch.sh
 CARGO=${CARGO:-cargo}
 STAGE=packaging/generated
 DIST=dist
@@ -33,14 +36,23 @@ build() { # build: sets binary
     done
     printf '#!/bin/sh\nexec "$@"%s\n' "$rust" > "$target/rustc.sh"
     chmod +x "$target/rustc.sh"
-    say "building the release binary"
-    RUSTC_WRAPPER=$target/rustc.sh CFLAGS="${CFLAGS:-}$c" CARGO_TARGET_DIR=$target $CARGO build --release --locked
-    binary=$target/release/oxkeeper
+    say "building the release binary for $ARCH"
+    (
+        [ -z "$CROSS" ] || cross_environment
+        RUSTC_WRAPPER=$target/rustc.sh CFLAGS="${CFLAGS:-}$c" CARGO_TARGET_DIR=$target $CARGO build --release --locked
+    )
+    binary=$target/${CROSS:+$RUST_TARGET/}release/oxkeeper
+}
+
+# Where Debian has the compiler and the libraries of another architecture.
+cross_environment() {
+    export CARGO_BUILD_TARGET=$RUST_TARGET "CARGO_TARGET_${MACHINE^^}_UNKNOWN_LINUX_GNU_LINKER=${CROSS}gcc"
+    export PKG_CONFIG_ALLOW_CROSS=1 PKG_CONFIG_LIBDIR=/usr/lib/$MACHINE-linux-gnu/pkgconfig LIBGSSAPI_IMPL=mit
 }
 
 # The highest version of glibc that a binary asks for.
 highest_glibc() {
-    objdump -T "$1" | sed -n 's/.*GLIBC_\([0-9.]*\).*/\1/p' | sort -V | tail -n 1
+    ${CROSS}objdump -T "$1" | sed -n 's/.*GLIBC_\([0-9.]*\).*/\1/p' | sort -V | tail -n 1
 }
 
 stage() { # stage BINARY
@@ -48,14 +60,14 @@ stage() { # stage BINARY
     rm -rf "$STAGE"
     mkdir -p "$STAGE/man" "$STAGE/completions"
     say "staging man pages, completions, licences, SBOM"
-    strip --strip-all --remove-section=.comment -o "$STAGE/oxkeeper" "$1"
-    "$STAGE/oxkeeper" generate man "$STAGE/man"
+    ${CROSS}strip --strip-all --remove-section=.comment -o "$STAGE/oxkeeper" "$1"
+    $EMULATOR "$STAGE/oxkeeper" generate man "$STAGE/man"
     for shell in bash zsh fish; do
-        "$STAGE/oxkeeper" generate completions $shell "$STAGE/completions"
+        $EMULATOR "$STAGE/oxkeeper" generate completions $shell "$STAGE/completions"
     done
     for page in "$STAGE"/man/*.1; do gzip -9n "$page"; done
     if command -v python3 > /dev/null; then
-        python3 packaging/sbom.py "$STAGE"
+        python3 packaging/sbom.py "$STAGE" "$RUST_TARGET"
         gzip -9n "$STAGE/THIRD-PARTY.txt"
     else
         die "Python 3 is needed for the list of licences"
@@ -67,8 +79,13 @@ check() {
     local have
     have=$(highest_glibc "$STAGE/oxkeeper")
     [ "$(printf '%s\n%s\n' "$have" $GLIBC | sort -V | tail -n 1)" = $GLIBC ] ||
-        die "the binary asks for glibc $have; EL9 has $GLIBC: $(objdump -T "$STAGE/oxkeeper" | grep "GLIBC_$have")"
+        die "the binary asks for glibc $have; EL9 has $GLIBC: $(${CROSS}objdump -T "$STAGE/oxkeeper" | grep "GLIBC_$have")"
     say "highest glibc symbol: $have (at most $GLIBC)"
+    [ "$ARCH" = arm64 ] || return 0
+    # Kernels for Kunpeng have pages of 64 KiB, and load no segment that is aligned to less.
+    for have in $(${CROSS}readelf -lW "$STAGE/oxkeeper" | awk '$1 == "LOAD" { print $NF }'); do
+        [ $((have)) -ge 65536 ] || die "a segment of the binary is aligned to $((have)) bytes: link with -z max-page-size=65536"
+    done
 }
 
 tool() { # tool COMMAND CRATE: is it there, or can it be had?
@@ -90,6 +107,7 @@ stage)
     stage "$2"
     ;;
 image)
+    [ -z "$CROSS" ] || die "the image takes its libraries from this machine: build it on one with $ARCH"
     build
     stage "$binary"
     check
@@ -100,10 +118,10 @@ all)
     stage "$binary"
     check
     mkdir -p $DIST
-    rm -f $DIST/*.deb $DIST/*.rpm
+    rm -f $DIST/*_$ARCH.deb $DIST/*.$MACHINE.rpm
     if tool deb cargo-deb; then
-        $CARGO deb --no-build --no-strip --quiet --output $DIST/
-        made "$(echo $DIST/*.deb)"
+        $CARGO deb --no-build --no-strip --quiet --target "$RUST_TARGET" --output $DIST/
+        made "$(echo $DIST/*_$ARCH.deb)"
     else
         say "not run: deb (cargo-deb is not installed and cannot be fetched)"
     fi
@@ -111,15 +129,15 @@ all)
         # An RPM says when each of its files was changed; a checkout's files are as old as the checkout.
         find packaging/{etc,wrappers,prometheus,grafana} systemd conf docs security LICENSE \
             -type f -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
-        $CARGO generate-rpm --output $DIST/ --source-date "$SOURCE_DATE_EPOCH"
-        made "$(echo $DIST/*.rpm)"
+        $CARGO generate-rpm --arch "$MACHINE" --output $DIST/ --source-date "$SOURCE_DATE_EPOCH"
+        made "$(echo $DIST/*.$MACHINE.rpm)"
     else
         say "not run: RPM (cargo-generate-rpm is not installed and cannot be fetched)"
     fi
-    cp "$STAGE/sbom.cdx.json" $DIST/
+    cp "$STAGE/sbom.cdx.json" "$DIST/sbom${CROSS:+.$ARCH}.cdx.json"
     ;;
 *)
-    sed -n '5,7p' "$0" | cut -c3-
+    sed -n '5,9p' "$0" | cut -c3-
     exit 2
     ;;
 esac

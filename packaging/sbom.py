@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""What the binary is made of: sbom.py <directory> writes sbom.cdx.json (CycloneDX 1.5) and THIRD-PARTY.txt there.
+"""What the binary is made of: sbom.py <directory> <target> writes sbom.cdx.json (CycloneDX 1.5) and THIRD-PARTY.txt there.
 
-Both come from `cargo metadata` and Cargo.lock alone, for the target of this machine, without dependencies of tests and
+Both come from `cargo metadata` and Cargo.lock alone, for that target of Rust, without dependencies of tests and
 build scripts' own tools; the same lock file gives the same bytes. Needs nothing but Python and cargo.
 """
 
@@ -17,10 +17,8 @@ import uuid
 LICENCE_NAMES = ("license", "licence", "copying", "unlicense", "notice")
 
 
-def metadata():
-    host = subprocess.run(["rustc", "-vV"], check=True, capture_output=True, text=True).stdout
-    host = next(line.split()[1] for line in host.splitlines() if line.startswith("host:"))
-    command = ["cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", host]
+def metadata(target):
+    command = ["cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", target]
     return json.loads(subprocess.run(command, check=True, capture_output=True, text=True).stdout)
 
 
@@ -111,7 +109,7 @@ def licences(meta, edges, packages):
 
 def main():
     directory = pathlib.Path(sys.argv[1])
-    meta = metadata()
+    meta = metadata(sys.argv[2])
     packages = {package["id"]: package for package in meta["packages"]}
     edges = linked(meta)
     text = json.dumps(sbom(meta, edges, packages), indent=1, ensure_ascii=False) + "\n"

@@ -8,11 +8,13 @@
 # Without root it installs nothing system-wide: it prints the one command to run, and goes on with what
 # needs no root. What cannot be had is written to not-had.txt in the cache, one `name<TAB>reason` a line;
 # the tests that would need it print "not run", and never count as passed. Run again whenever you like:
-# what is there is left alone. With OXKEEPER_OFFLINE=1 nothing is fetched.
+# what is there is left alone. With OXKEEPER_OFFLINE=1 nothing is fetched. With ARCH=arm64 or ARCH=amd64 the
+# compiler, the libraries and an emulator for that architecture are installed as well.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 MODE=${1:-all}
+. packaging/arch.sh
 CACHE=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}
 NOT_HAD=$CACHE/not-had.txt
 MIN_RUST=1.88
@@ -51,6 +53,17 @@ lacking_for_build() {
         has cargo || want rust-toolset rustfmt clippy
     fi
 }
+lacking_for_cross_build() {
+    [ $FAMILY = debian ] || { say "a build for $ARCH needs Debian, or a machine with $ARCH"; exit 1; }
+    has ${CROSS}gcc                                  || want "gcc-${MACHINE/_/-}-linux-gnu" "libc6-dev-$ARCH-cross"
+    [ -e /usr/lib/$MACHINE-linux-gnu/libkrb5.so ]    || want "libkrb5-dev:$ARCH"
+    [ -e /usr/lib/$MACHINE-linux-gnu/libssl.so ]     || want "libssl-dev:$ARCH"
+    has $EMULATOR                                    || want qemu-user-static
+    [ "$MODE" != build ] || return 0
+    has qemu-system-aarch64                          || want qemu-system-arm
+    has mmdebstrap                                   || want mmdebstrap
+    has cpio                                         || want cpio
+}
 lacking_for_tests() {
     has javac                                    || pick default-jdk-headless java-17-openjdk-devel
     has mvn                                      || pick maven maven
@@ -83,7 +96,7 @@ install_packages() {
     [ ${#pkgs[@]} -gt 0 ] || return 0
     local install
     case $FAMILY in
-        debian) install="apt-get update && apt-get install -y --no-install-recommends ${pkgs[*]}" ;;
+        debian) install="${CROSS:+dpkg --add-architecture $ARCH && }apt-get update && apt-get install -y --no-install-recommends ${pkgs[*]}" ;;
         el)     install="dnf install -y ${pkgs[*]}" ;;
         *)      say "unknown distribution; please install: ${pkgs[*]}"; return 1 ;;
     esac
@@ -110,6 +123,14 @@ check_rust() {
     say "Rust $MIN_RUST or newer is needed, found: ${have:-none}."
     say "Install it with rustup (the distribution's rustup package, or the installer on Rust's web site):"
     printf '\n    rustup toolchain install stable --component rustfmt --component clippy\n\n'
+    return 1
+}
+
+check_rust_target() {
+    [ -d "$(rustc --print target-libdir --target $RUST_TARGET)" ] && return 0
+    [ "${OXKEEPER_OFFLINE:-}" != 1 ] && has rustup && rustup target add $RUST_TARGET && return 0
+    say "Rust's standard library for $ARCH is missing:"
+    printf '\n    rustup target add %s\n\n' $RUST_TARGET
     return 1
 }
 
@@ -318,10 +339,12 @@ rust_client() {
 # --- go ----------------------------------------------------------------------------------------
 
 [ "$MODE" = test ] || lacking_for_build
+[ -z "$CROSS" ] || lacking_for_cross_build
 needed_to_build=${#pkgs[@]}
 [ "$MODE" = build ] || lacking_for_tests
 install_packages || { [ "$needed_to_build" = 0 ] || failed=1; }
 [ "$MODE" = test ] || check_rust || failed=1
+[ -z "$CROSS" ] || check_rust_target || failed=1
 
 if [ "$MODE" != build ]; then
     java_peers

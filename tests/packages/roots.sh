@@ -8,7 +8,8 @@ export LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive
 CACHE=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}
 BASE=$CACHE/bookworm.tar
 PACKAGES=libgssapi-krb5-2,libssl3,ca-certificates,krb5-user,procps
-failed=0
+. packaging/arch.sh
+. tests/packages/parts.sh
 work=$(mktemp -d "${TMPDIR:-/tmp}/oxkeeper-roots.XXXXXX")
 trap 'end' EXIT
 
@@ -19,27 +20,6 @@ end() {
         mountpoint -q "$mount" && umount "$mount"
     done
     [ $failed != 0 ] && [ -n "${OXKEEPER_KEEP:-}" ] || rm -rf --one-file-system "$work"
-}
-ok()      { printf 'ok      %s\n' "$*"; }
-fail()    { printf 'FAILED  %s\n' "$*"; failed=1; }
-not_run() { printf 'not run %s\n' "$*"; }
-# holds DESCRIPTION COMMAND...
-holds() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then ok "$what$(figure)"; else fail "$what: $(tail -n 3 "$work/said")"; fi; }
-# fails DESCRIPTION COMMAND...
-# A measured time is told with the part.
-figure() { sed -n -e 's/^best/: best/p' -e 's/^(busy/ &/p' "$work/said" | tr -d '\n'; }
-fails() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then fail "$what"; else ok "$what"; fi; }
-has() { command -v "$1" > /dev/null 2>&1; }
-
-# The mirror of Debian 12 that this machine itself uses, if it is one.
-mirror() {
-    local file
-    for file in /etc/apt/sources.list /etc/apt/sources.list.d/*; do
-        case $file in
-        *.list) sed -n 's/^deb \(\[[^]]*\] *\)\?\([^ ]*\) bookworm .*/\2/p' "$file" ;;
-        *.sources) awk -v RS= '/Suites: bookworm( |\n)/ { for (i = 1; i < NF; i++) if ($i == "URIs:") print $(i + 1) }' "$file" ;;
-        esac
-    done 2> /dev/null | head -n 1
 }
 
 base() {
@@ -186,7 +166,7 @@ repacked() {
 
 deb_part() {
     local deb new
-    deb=$(echo dist/*.deb)
+    deb=$(echo dist/*_$ARCH.deb)
     [ -e "$deb" ] || { not_run "deb: there is none in dist/"; return; }
     if has lintian; then
         lintian --fail-on error,warning --tag-display-limit 0 "$deb" > "$work/lintian" 2>&1 && ok "deb: lintian" ||
@@ -218,7 +198,7 @@ deb_part() {
 
 rpm_part() {
     local rpm
-    rpm=$(echo dist/*.rpm)
+    rpm=$(echo dist/*.$MACHINE.rpm)
     [ -e "$rpm" ] || { not_run "RPM: there is none in dist/"; return; }
     has rpm || { not_run "RPM: rpm is not installed"; return; }
     fresh rpm

@@ -1,0 +1,23 @@
+# parts.sh: what the scripts of `make package-test` share, to be sourced. Needs $work, a directory; sets $failed.
+failed=0
+
+ok()      { printf 'ok      %s\n' "$*"; }
+fail()    { printf 'FAILED  %s\n' "$*"; failed=1; }
+not_run() { printf 'not run %s\n' "$*"; }
+# holds DESCRIPTION COMMAND...
+holds() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then ok "$what$(figure)"; else fail "$what: $(tail -n 3 "$work/said")"; fi; }
+# A measured time is told with the part.
+figure() { sed -n -e 's/^best/: best/p' -e 's/^(busy/ &/p' "$work/said" | tr -d '\n'; }
+fails() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then fail "$what"; else ok "$what"; fi; }
+has() { command -v "$1" > /dev/null 2>&1; }
+
+# The mirror of Debian 12 that this machine itself uses, if it is one.
+mirror() {
+    local file
+    for file in /etc/apt/sources.list /etc/apt/sources.list.d/*; do
+        case $file in
+        *.list) sed -n 's/^deb \(\[[^]]*\] *\)\?\([^ ]*\) bookworm .*/\2/p' "$file" ;;
+        *.sources) awk -v RS= '/Suites: bookworm( |\n)/ { for (i = 1; i < NF; i++) if ($i == "URIs:") print $(i + 1) }' "$file" ;;
+        esac
+    done 2> /dev/null | head -n 1
+}
