@@ -17,6 +17,9 @@ pub const DELAYED_BYTES: usize = 1 << 20;
 /// The same with the refusals that wait for their place, without their data: some 30,000. Past it nothing is read.
 pub const DELAYED_AND_REFUSED_BYTES: usize = 4 << 20;
 
+/// Requests that waited go on together, this often, ms: they share a wake-up and a sync of the log.
+pub const RELEASED_EVERY_MS: u64 = 50;
+
 /// Requests of one connection that go on in one step.
 pub const RELEASED_AT_ONCE: usize = 64;
 

@@ -16,7 +16,9 @@ use super::meter::{Cost, Meter};
 use super::request::{Asked, without_data};
 use super::rules::Rules;
 use crate::auth::{Identities, Providers};
-use crate::limits::{DELAYED_AND_REFUSED_BYTES, DELAYED_BYTES, LONGEST_DELAY_MS, RELEASED_AT_ONCE};
+use crate::limits::{
+    DELAYED_AND_REFUSED_BYTES, DELAYED_BYTES, LONGEST_DELAY_MS, RELEASED_AT_ONCE, RELEASED_EVERY_MS,
+};
 use crate::types::Instant;
 
 /// A connection. What is atomic may be asked while somebody works on the rest.
@@ -181,7 +183,7 @@ impl Client {
             return Turn::Refused;
         }
         charges.iter().for_each(|(meter, cost)| meter.charge(cost, now));
-        Turn::At(now + wait)
+        Turn::At(Instant::from_millis(((now + wait).millis() + 1).next_multiple_of(RELEASED_EVERY_MS)))
     }
 }
 
