@@ -302,7 +302,12 @@ fn check_own_line(given: &ParsedValues, settings: &mut Settings, findings: &mut 
         match host.filter(|host| *host != listed.host && *host != "0.0.0.0") {
             _ if port != listed.port => findings.error(&at(given, "clientPort"), "clientPort", what, cure),
             Some(host) if may_mean(host, &listed.host) => {
-                findings.warn(&at(given, key), key, format!("{what}, which is followed"), cure);
+                findings.warn(
+                    &at(given, key),
+                    key,
+                    format!("{} of server.{id} is used instead", listed.host),
+                    cure,
+                );
             }
             Some(_) => findings.error(&at(given, key), key, what, cure),
             None => {}

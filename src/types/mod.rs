@@ -9,7 +9,7 @@ pub mod acl;
 pub mod decision;
 pub mod der;
 pub mod generation;
-mod ids;
+pub mod ids;
 pub(crate) mod invariant;
 pub mod java;
 pub mod mode;
