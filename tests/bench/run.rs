@@ -100,6 +100,10 @@ fn main() -> ExitCode {
             println!("the benchmark runs by `make bench` only");
             Ok(())
         }
+        ["big", rest @ ..] => {
+            let options = parse(&[]);
+            options.and_then(|options| big::run(rest, options.oxkeeper, options.dir))
+        }
         list if list.contains(&"--list") => {
             list_rows();
             Ok(())
@@ -107,10 +111,6 @@ fn main() -> ExitCode {
         list if list.contains(&"--help") => {
             print!("{HELP}");
             Ok(())
-        }
-        ["big", rest @ ..] => {
-            let options = parse(&[]);
-            options.and_then(|options| big::run(rest, options.oxkeeper, options.dir))
         }
         list => parse(list).and_then(|options| run(&options)),
     };

@@ -65,6 +65,10 @@ struct Options {
 
 /// Runs what the command line asks for and prints the table.
 pub fn run(args: &[&str], oxkeeper: PathBuf, dir: PathBuf) -> io::Result<()> {
+    if args.contains(&"--help") {
+        print!("{HELP}");
+        return Ok(());
+    }
     if args.contains(&"--list") {
         EVENTS.iter().for_each(|event| println!("{:<14} {}", event.id, event.title));
         return Ok(());
