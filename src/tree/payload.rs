@@ -16,7 +16,7 @@ const NOTHING: u8 = 0;
 /// Class of strings with a box of their own.
 const BOXED: u8 = 255;
 /// Number of the last size class.
-const LAST: u8 = 80;
+const LAST: u8 = 112;
 /// Aim of a chunk's size, bytes.
 const CHUNK_BYTES: usize = 64 * 1024;
 /// "No slot" in a chunk's free list.
@@ -29,14 +29,14 @@ pub(super) struct Place {
     pub(super) slot: u32,
 }
 
-/// The class for strings of `len` bytes: steps of 8, 16, 32, 64 bytes.
+/// The class for strings of `len` bytes: steps of 4, 16, 32, 64 bytes.
 fn class_of(len: usize) -> u8 {
     let class = match len {
         0 => 0,
-        1..=256 => len.div_ceil(8),
-        257..=512 => 32 + (len - 256).div_ceil(16),
-        513..=1024 => 48 + (len - 512).div_ceil(32),
-        1025..=SMALL_MAX => 64 + (len - 1024).div_ceil(64),
+        1..=256 => len.div_ceil(4),
+        257..=512 => 64 + (len - 256).div_ceil(16),
+        513..=1024 => 80 + (len - 512).div_ceil(32),
+        1025..=SMALL_MAX => 96 + (len - 1024).div_ceil(64),
         _ => return BOXED,
     };
     class as u8
@@ -46,10 +46,10 @@ fn class_of(len: usize) -> u8 {
 fn size_of_class(class: u8) -> usize {
     let c = usize::from(class);
     match class {
-        0..=32 => c * 8,
-        33..=48 => 256 + (c - 32) * 16,
-        49..=64 => 512 + (c - 48) * 32,
-        _ => 1024 + (c - 64) * 64,
+        0..=64 => c * 4,
+        65..=80 => 256 + (c - 64) * 16,
+        81..=96 => 512 + (c - 80) * 32,
+        _ => 1024 + (c - 96) * 64,
     }
 }
 
@@ -85,7 +85,7 @@ struct Class {
 
 impl Class {
     fn new(class: u8) -> Class {
-        let size = size_of_class(class).max(8);
+        let size = size_of_class(class).max(4);
         let shift = (CHUNK_BYTES / size).ilog2();
         Class { size, shift, chunks: Vec::new(), open: Vec::new(), vacant: Vec::new() }
     }
