@@ -5,8 +5,11 @@
 //! * No step takes longer than 10 ms, whatever clients hold or ask for; a sync is the disk's time.
 
 /// How long the core loop handles messages before it hands on what came of them, ms: pings, proposals,
-/// acknowledgements and replies leave in between. Half of a step's 10 ms, since one message may take as long.
-pub const CORE_BUDGET_MS: u64 = 5;
+/// acknowledgements and replies leave in between. Less than half of a step's 10 ms, since one message may take as long.
+pub const CORE_BUDGET_MS: u64 = 4;
+
+/// Connections that the core wakes between two looks at its budget.
+pub const WOKEN_AT_ONCE: usize = 64;
 
 /// A step that takes longer is named in the log, ms: ten times what is allowed.
 pub const STEP_WARNING_MS: u64 = 100;

@@ -68,7 +68,7 @@ pub use sets::{CounterSet, SummarySet, top_namespace};
 pub use slow::{Slow, SlowOperations};
 pub use stages::Stages;
 pub use stats::{BufferSizes, BufferStats, ServerStats};
-pub use steps::{Step, Steps};
+pub use steps::{Step, StepStart, Steps};
 pub use table::{Kind, Metrics, Provider, Row};
 pub use tls::TlsCounts;
 pub use top::Top;

@@ -7,12 +7,14 @@
 //!   which are there on demand alone.
 //! * Every label takes a bounded number of values, whatever clients send.
 
+use std::time::Duration;
+
 use prometheus::proto::{Bucket, Histogram, Metric, MetricFamily, MetricType, Summary as Samples};
 
 use super::exposition::{counted, counter, family, gauge, label, labelled_count, own_family};
 use super::slow;
 use super::stages::{self, Stage};
-use super::steps;
+use super::steps::{self, Step};
 use super::table::Metrics;
 use super::top::{Seen, cut};
 use crate::limits::{KEYTAB_PRINTED, TOP_PRINTED, TOP_SAMPLE, TOP_TEXT};
@@ -120,6 +122,7 @@ macro_rules! own_rows {
 own_rows! {
     "oxkeeper_stage_seconds" "histogram" "stage" "Time of requests in each stage: queue, admit, fsync, quorum, apply, reply.";
     "oxkeeper_longest_step_seconds" "gauge" "step" "Longest piece of work since the start on a thread that others wait for: core, disk, links between members. Past 0.01 something needs a look; disk_sync is the disk's time.";
+    "oxkeeper_longest_step_cpu_seconds" "gauge" "step" "Most processor time of one such piece of work. If it is far less, the step waited for a processor, a lock or the file system.";
     "oxkeeper_slow_operations" "counter" "operation, stage" "Requests that took longer than slow.operations.thresholdMs, by the stage that took most.";
     "oxkeeper_top_principals" "gauge" "principal" "Requests of those who ask most: login, or ip:address without one. Estimated from a sample; old counts fade.";
     "oxkeeper_top_prefixes" "gauge" "prefix" "Requests by the first two components of their path, the most frequent ones. Estimated from a sample; old counts fade.";
@@ -157,7 +160,8 @@ own_rows! {
 pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFamily> {
     let mut all = vec![
         stage_family(metrics),
-        step_family(metrics),
+        step_family(steps::NAME, |step| metrics.steps.longest(step)),
+        step_family(steps::CPU_NAME, |step| metrics.steps.longest_cpu(step)),
         slow_family(metrics),
         top_family("oxkeeper_top_principals", "principal", &metrics.principals.first(TOP_PRINTED)),
         top_family("oxkeeper_top_prefixes", "prefix", &metrics.prefixes.first(TOP_PRINTED)),
@@ -230,10 +234,9 @@ fn stage_family(metrics: &Metrics) -> MetricFamily {
     family(stages::NAME, MetricType::HISTOGRAM, samples.collect())
 }
 
-fn step_family(metrics: &Metrics) -> MetricFamily {
-    let all = metrics.steps.all().into_iter();
-    let samples = all.map(|(step, longest)| labelled("step", step, longest.as_secs_f64()));
-    family(steps::NAME, MetricType::GAUGE, samples.collect())
+fn step_family(name: &'static str, longest: impl Fn(Step) -> Duration) -> MetricFamily {
+    let samples = Step::ALL.iter().map(|step| labelled("step", step.name(), longest(*step).as_secs_f64()));
+    family(name, MetricType::GAUGE, samples.collect())
 }
 
 fn histogram(stage: &Stage) -> Histogram {
@@ -321,7 +324,6 @@ mod tests {
     use super::*;
     use crate::types::Usage;
     use std::collections::BTreeSet;
-    use std::time::Duration;
 
     fn beyond() -> ServerFacts {
         ServerFacts {
@@ -359,7 +361,11 @@ mod tests {
     fn metrics() -> Metrics {
         let metrics = Metrics::new(Provider::Prometheus);
         metrics.stages.fsync.record_many(Duration::from_micros(100), 2);
-        metrics.steps.record(super::super::Step::CoreTimeouts, Duration::from_micros(2500));
+        metrics.steps.record(
+            Step::CoreTimeouts,
+            steps::StepStart::new(crate::os::clock::mono()),
+            Duration::from_micros(2500),
+        );
         metrics.principals.add("hbase/x@R", 320);
         metrics.prefixes.add("/hbase/rs", 320);
         metrics.slow.add(super::super::Slow {

@@ -5,9 +5,11 @@
 //!
 //! # Invariants
 //!
-//! * A step costs two comparisons here. The clock is read by whoever reads it anyway.
+//! * A short step costs a few comparisons. A thread's processor time is read once a millisecond and after a longer step,
+//!   so that of a step is up to a millisecond too high, and never too low.
 //! * A step that took too long is named in the log, each kind once in a while.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -19,6 +21,10 @@ use crate::types::{Instant, OnceEvery};
 
 /// The name of the series; label `step`.
 pub const NAME: &str = "oxkeeper_longest_step_seconds";
+/// The same in processor time.
+pub const CPU_NAME: &str = "oxkeeper_longest_step_cpu_seconds";
+
+const CPU_READ_EVERY: Duration = Duration::from_millis(1);
 
 macro_rules! steps {
     ($($step:ident $name:literal $is:literal;)*) => {
@@ -54,9 +60,53 @@ steps! {
     LinkPackets "link_packets" "The thread of a link hands packets of another member to the core, and runs the core if it is idle.";
 }
 
+/// When a step began. It ends on the same thread.
+#[derive(Debug, Clone, Copy)]
+pub struct StepStart {
+    /// On the monotonic clock.
+    pub at: Instant,
+    worked: Instant,
+}
+
+impl StepStart {
+    /// A step begins now.
+    #[inline]
+    pub fn new(at: Instant) -> StepStart {
+        thread_local! {
+            static READ: Cell<StepStart> = const { Cell::new(StepStart { at: Instant(0), worked: Instant(0) }) };
+        }
+        if at.since(READ.get().at) > CPU_READ_EVERY {
+            READ.set(StepStart { at, worked: clock::worked() });
+        }
+        StepStart { at, ..READ.get() }
+    }
+
+    fn cpu(self, took: Duration) -> Duration {
+        if took > CPU_READ_EVERY { clock::worked().since(self.worked).min(took) } else { took }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Longest(AtomicU64);
+
+impl Longest {
+    #[inline]
+    fn record(&self, took: Duration) {
+        let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+        if nanos > self.0.load(Ordering::Relaxed) {
+            self.0.fetch_max(nanos, Ordering::Relaxed);
+        }
+    }
+
+    fn get(&self) -> Duration {
+        Duration::from_nanos(self.0.load(Ordering::Relaxed))
+    }
+}
+
 #[derive(Debug, Default)]
 struct Kind {
-    longest_ns: AtomicU64,
+    took: Longest,
+    cpu: Longest,
     named_again: OnceEvery,
 }
 
@@ -67,25 +117,28 @@ pub struct Steps([Kind; KINDS]);
 impl Steps {
     /// A step took so long.
     #[inline]
-    pub fn record(&self, step: Step, took: Duration) {
-        let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
-        let kind = &self.0[step as usize];
-        if nanos > kind.longest_ns.load(Ordering::Relaxed) {
-            kind.longest_ns.fetch_max(nanos, Ordering::Relaxed);
-        }
-        // What a disk needs is told with `fsync.warningthresholdms`.
-        if nanos > STEP_WARNING_MS * 1_000_000 && step != Step::DiskSync {
-            self.warn(step, took);
+    pub fn record(&self, step: Step, start: StepStart, took: Duration) {
+        let (kind, cpu) = (&self.0[step as usize], start.cpu(took));
+        kind.took.record(took);
+        kind.cpu.record(cpu);
+        if took > Duration::from_millis(STEP_WARNING_MS) {
+            self.warn(step, took, cpu);
         }
     }
 
+    /// The syncs of a step took so long. The log tells of that by `fsync.warningthresholdms`.
+    pub fn record_sync(&self, waited: Duration) {
+        self.0[Step::DiskSync as usize].took.record(waited);
+    }
+
     #[cold]
-    fn warn(&self, step: Step, took: Duration) {
+    fn warn(&self, step: Step, took: Duration, cpu: Duration) {
         if self.is_named(step, clock::mono()) {
-            let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
+            let [took_ms, cpu_ms] =
+                [took, cpu].map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
             warn!(
                 step = step.name(),
-                took_ms, "a step took too long: other members and clients waited for it"
+                took_ms, cpu_ms, "a step took too long: other members and clients waited for it"
             );
         }
     }
@@ -95,11 +148,14 @@ impl Steps {
         self.0[step as usize].named_again.passes(now, STEP_WARNING_EVERY_MS)
     }
 
-    /// Each kind with its longest step since the start.
-    pub fn all(&self) -> Vec<(&'static str, Duration)> {
-        let longest =
-            |step: &Step| Duration::from_nanos(self.0[*step as usize].longest_ns.load(Ordering::Relaxed));
-        Step::ALL.iter().map(|step| (step.name(), longest(step))).collect()
+    /// The longest step of a kind since the start.
+    pub fn longest(&self, step: Step) -> Duration {
+        self.0[step as usize].took.get()
+    }
+
+    /// The most processor time that one has used.
+    pub fn longest_cpu(&self, step: Step) -> Duration {
+        self.0[step as usize].cpu.get()
     }
 }
 
@@ -111,14 +167,23 @@ mod tests {
     fn the_longest_step_of_each_kind_is_kept() {
         let steps = Steps::default();
         for ms in [3, 7, 5] {
-            steps.record(Step::CoreTimeouts, Duration::from_millis(ms));
+            steps.record(Step::CoreTimeouts, StepStart::new(clock::mono()), Duration::from_millis(ms));
         }
-        let all = steps.all();
-        assert_eq!(all.len(), KINDS);
-        for (name, longest) in all {
-            let want = if name == "core_timeouts" { 7 } else { 0 };
-            assert_eq!(longest, Duration::from_millis(want), "{name}");
+        for &step in Step::ALL {
+            let want = if step == Step::CoreTimeouts { 7 } else { 0 };
+            assert_eq!(steps.longest(step), Duration::from_millis(want), "{step:?}");
         }
+    }
+
+    #[test]
+    fn processor_time_counts_work_and_not_waiting() {
+        let (steps, work, pause) = (Steps::default(), Duration::from_millis(3), Duration::from_millis(50));
+        let (start, worked) = (StepStart::new(clock::mono()), clock::worked());
+        while clock::worked().since(worked) < work {}
+        std::thread::sleep(pause);
+        steps.record(Step::DiskOther, start, clock::mono().since(start.at));
+        let cpu = steps.longest_cpu(Step::DiskOther);
+        assert!(cpu >= work && cpu + pause / 2 < steps.longest(Step::DiskOther), "{steps:?}");
     }
 
     #[test]

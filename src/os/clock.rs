@@ -29,9 +29,7 @@ pub fn wall_ms() -> i64 {
     now.tv_sec.saturating_mul(1000).saturating_add(now.tv_nsec / 1_000_000)
 }
 
-/// Processor time of this thread, for tests that hold the growth of a piece of work down: how long others kept it
-/// waiting does not count.
-#[cfg(test)]
+/// Processor time of this thread: how long others kept it waiting does not count. Costs a system call.
 pub fn worked() -> Instant {
     Instant(nanos(clock_gettime(ClockId::ThreadCPUTime)).max(1))
 }

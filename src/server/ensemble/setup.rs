@@ -23,7 +23,7 @@ use crate::config::settings;
 use crate::driver::MemberRules;
 use crate::error::ExitCode;
 use crate::limits::SUBMITTED_PACKETS;
-use crate::metrics::Step;
+use crate::metrics::{Step, StepStart};
 use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
 use crate::net::peering::PeerAuth;
 use crate::net::quorum::{LinkEvent, Links, LinksConfig};
@@ -217,9 +217,9 @@ fn connect(
     let (executor, counted) = (Arc::clone(&handles.executor), Arc::clone(&metrics));
     let told = Arc::new(move |event| match event {
         LinkEvent::Packets { link, packets, charge } if packets.len() <= SUBMITTED_PACKETS => {
-            let begun = clock::mono();
+            let start = StepStart::new(clock::mono());
             executor.submit(CoreMessage::Packets { link, packets, charge });
-            counted.steps.record(Step::LinkPackets, clock::mono().since(begun));
+            counted.steps.record(Step::LinkPackets, start, clock::mono().since(start.at));
         }
         event => {
             executor.inbox.push(of_link(event));

@@ -23,6 +23,11 @@ impl Budget {
         Budget(now + Duration::from_millis(CORE_BUDGET_MS))
     }
 
+    /// For work that shares its step with other work.
+    pub fn half(now: Instant) -> Budget {
+        Budget(now + Duration::from_millis(CORE_BUDGET_MS) / 2)
+    }
+
     /// Is it spent? Asked only where more waits: a lone message costs no look at the clock.
     #[inline]
     pub fn is_spent(&self) -> bool {

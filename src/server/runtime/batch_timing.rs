@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::metrics::{Metrics, Step};
+use crate::metrics::{Metrics, Step, StepStart};
 use crate::os::clock;
 use crate::types::{Instant, Zxid};
 
@@ -18,7 +18,7 @@ pub struct BatchTiming {
     /// The last zxid that was handed out.
     proposed: Zxid,
     /// When the last step ended.
-    mark: Instant,
+    mark: StepStart,
     /// Transactions of this batch whose hand-over is not measured yet.
     unmeasured: usize,
 }
@@ -26,19 +26,19 @@ pub struct BatchTiming {
 impl BatchTiming {
     /// A core that begins behind this zxid.
     pub fn new(metrics: Arc<Metrics>, proposed: Zxid) -> BatchTiming {
-        BatchTiming { metrics, proposed, mark: clock::mono(), unmeasured: 0 }
+        BatchTiming { metrics, proposed, mark: StepStart::new(clock::mono()), unmeasured: 0 }
     }
 
     /// From now on the next step is done.
     pub fn begin(&mut self, now: Instant) {
-        self.mark = now;
+        self.mark = StepStart::new(now);
     }
 
     /// A step ends, and the next one begins.
     pub fn end(&mut self, step: Step) {
         let now = clock::mono();
-        self.metrics.steps.record(step, now.since(self.mark));
-        self.mark = now;
+        self.metrics.steps.record(step, self.mark, now.since(self.mark.at));
+        self.begin(now);
     }
 
     /// The last step ended a batch that began at `begun`. `decides`: zxids up to `proposed` were handed out here,
@@ -60,7 +60,7 @@ impl BatchTiming {
             _ => 0,
         };
         if self.unmeasured > 0 {
-            let took = self.mark.since(begun);
+            let took = self.mark.at.since(begun);
             self.metrics.prep_process_time.record_share(took, self.unmeasured);
             self.metrics.stages.admit.record_share(took, self.unmeasured);
         }
@@ -70,7 +70,7 @@ impl BatchTiming {
     pub fn handed_over(&mut self) {
         let made = std::mem::take(&mut self.unmeasured);
         if made > 0 {
-            let took = clock::mono().since(self.mark);
+            let took = clock::mono().since(self.mark.at);
             self.metrics.proposal_process_time.record_share(took, made);
         }
     }

@@ -7,7 +7,8 @@
 //!   portion; then what came of it is handed on: pings, proposals, acknowledgements and replies leave in between.
 //! * It does not sleep while messages are left, or while something is due; waiting messages are taken in between.
 //! * Time comes in once a batch, and each touched connection is woken once a batch. Where they are few, their
-//!   answers are sent here: a synchronous client does not wait for a second thread.
+//!   answers are sent here: a synchronous client does not wait for a second thread. Of a crowd, those that the
+//!   budget leaves are the first ones of the next batch.
 //! * What a batch has for other members leaves before the disk hears of it: all logs sync side by side.
 //! * Disk operations leave in the order in which the state machine made them. The loop waits for the disk only where
 //!   nobody could go on without it: on the core thread of a standalone server, while the log is at rest.
@@ -30,7 +31,7 @@ use super::snapshot_service::{Restored, Restoring};
 use super::state_machine::StateMachine;
 use super::throttle::RequestThrottle;
 use crate::disk::Disk;
-use crate::limits::{CORE_TICK_MS, SENT_BY_CORE, WRITTEN_BY_CORE};
+use crate::limits::{CORE_TICK_MS, SENT_BY_CORE, WOKEN_AT_ONCE, WRITTEN_BY_CORE};
 use crate::metrics::Step;
 use crate::net::{Kill, LargeGuard};
 use crate::os::clock;
@@ -123,9 +124,9 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         handled
     }
 
-    /// Handles messages of one lane until the budget is spent; how many.
+    /// Handles messages of one lane until its half of the budget is spent; how many.
     fn work_off(&mut self, now: Now, next: fn(&mut Backlog) -> Option<CoreMessage>) -> usize {
-        let (mut handled, budget) = (0, Budget::new(now.mono));
+        let (mut handled, budget) = (0, Budget::half(now.mono));
         while let Some(message) = next(&mut self.backlog) {
             self.handle(message, &budget, now);
             handled += 1;
@@ -247,7 +248,15 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         if touched.len() <= SENT_BY_CORE {
             self.timing.sends(touched.len(), || touched.drain(..).for_each(|conn| conn.send()));
         } else {
-            touched.drain(..).for_each(|conn| conn.wake());
+            let (budget, mut woken) = (Budget::half(clock::mono()), 0);
+            for conns in touched.chunks(WOKEN_AT_ONCE) {
+                conns.iter().for_each(|conn| conn.wake());
+                woken += conns.len();
+                if budget.is_spent() {
+                    break;
+                }
+            }
+            touched.drain(..woken);
         }
         if !self.large.is_empty() {
             self.large.retain(|(conn, _)| conn.in_flight() > 0);
@@ -301,7 +310,7 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
     }
 
     fn deadline(&self) -> Instant {
-        if !self.backlog.is_empty() {
+        if !self.backlog.is_empty() || !self.touched.is_empty() {
             return Instant::default();
         }
         let tick = clock::mono() + Duration::from_millis(CORE_TICK_MS);
@@ -314,7 +323,7 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
 
     fn is_finished(&self) -> bool {
         let over = self.is_idle() || self.failed || !self.core.front.has_role();
-        self.closed && self.backlog.is_empty() || self.finishing && over
+        self.touched.is_empty() && (self.closed && self.backlog.is_empty() || self.finishing && over)
     }
 }
 

@@ -5,6 +5,7 @@
 //! * Operations are carried out in the order in which they were made: the core does so itself
 //!   only while nothing that it handed over is unwritten.
 //! * What is staged is there before the operation that installs it.
+//! * A step writes the log once. The core hears of it before the next write begins.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,11 +20,12 @@ use super::snapshots::LogService;
 use crate::config::settings;
 use crate::disk::Disk;
 use crate::driver::{MemberWorker, Staged};
-use crate::limits::LOG_IDLE_MS;
+use crate::limits::{LOG_BATCH_BYTES, LOG_IDLE_MS};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::replica::{DiskDone, DiskOp, Recovered};
 use crate::storage::StorageError;
+use crate::storage::log::format::FRAME;
 use crate::types::{Instant, LinkId};
 
 /// What the disk thread is told.
@@ -60,9 +62,9 @@ impl<D: Disk> DiskService<D> {
     }
 
     /// Carries out appends on the calling thread; `ops` is empty afterwards. `None`, and nothing is done, if the
-    /// disk is in use, or if the operator wants batches to wait for company.
+    /// disk is in use, if they are more than one write, or if the operator wants batches to wait for company.
     pub fn append_now(&self, ops: &mut Vec<DiskOp>) -> Option<Vec<DiskDone>> {
-        if self.activity.settings.flush_delay > 0 {
+        if self.activity.settings.flush_delay > 0 || one_write(ops) < ops.len() {
             return None;
         }
         let mut worker = self.worker.try_lock()?;
@@ -130,9 +132,7 @@ impl<D: Disk> DiskThread<D> {
             }
             let mut answers = Vec::new();
             if !ops.is_empty() {
-                let mut worker = disk.worker.lock();
-                answers = disk.activity.measure(since.len(), &since, || worker.handle(&mut ops));
-                since.clear();
+                answers = self.carry_out(&mut ops, &mut since);
                 flushed = clock::mono();
             }
             // About once a second: how much room is left, and whether what waits for it fits now.
@@ -147,6 +147,22 @@ impl<D: Disk> DiskThread<D> {
             if ends {
                 return;
             }
+        }
+    }
+
+    /// Carries out `ops`, whose appends were handed over at `since`; the answers of the last step.
+    fn carry_out(&self, ops: &mut Vec<DiskOp>, since: &mut Vec<Instant>) -> Vec<DiskDone> {
+        loop {
+            let mut rest = ops.split_off(one_write(ops));
+            let appends = ops.iter().filter(|op| matches!(op, DiskOp::Append(_))).count();
+            let mut worker = self.disk.worker.lock();
+            let answers = self.disk.activity.measure(appends, &since[..appends], || worker.handle(ops));
+            since.drain(..appends);
+            if rest.is_empty() {
+                return answers;
+            }
+            ops.append(&mut rest);
+            self.inbox.push(CoreMessage::Disk(answers));
         }
     }
 
@@ -193,4 +209,16 @@ impl<D: Disk> DiskThread<D> {
         let keep = self.disk.activity.settings.snap_retain_count as usize;
         LogActivity::purged(self.disk.activity.maintain(|| self.disk.worker.lock().purge(keep)));
     }
+}
+
+/// How many operations from the front need no more than one write of the log; the first one in any case.
+fn one_write(ops: &[DiskOp]) -> usize {
+    let mut bytes = 0;
+    let too_many = ops.iter().position(|op| {
+        if let DiskOp::Append(proposal) = op {
+            bytes += proposal.bytes.len() + FRAME;
+        }
+        bytes > LOG_BATCH_BYTES
+    });
+    too_many.map_or(ops.len(), |at| at.max(1))
 }

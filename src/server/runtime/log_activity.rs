@@ -14,7 +14,7 @@ use tracing::{error, info, warn};
 
 use super::append_timing::{self, Batch};
 use crate::config::settings;
-use crate::metrics::{Metrics, Step};
+use crate::metrics::{Metrics, Step, StepStart};
 use crate::os::{clock, medium};
 use crate::replica::StorageState;
 use crate::types::Instant;
@@ -56,12 +56,12 @@ impl LogActivity {
 
     /// Does `work`; when it began and how long it took.
     fn step<T>(&self, step: Step, work: impl FnOnce() -> T) -> (T, Instant, Duration) {
-        let begun = clock::mono();
+        let start = StepStart::new(clock::mono());
         let done = work();
-        let (took, waited) = (clock::mono().since(begun), medium::take_waited());
-        self.metrics.steps.record(step, took.saturating_sub(waited));
-        self.metrics.steps.record(Step::DiskSync, waited);
-        (done, begun, took)
+        let (took, waited) = (clock::mono().since(start.at), medium::take_waited());
+        self.metrics.steps.record(step, start, took.saturating_sub(waited));
+        self.metrics.steps.record_sync(waited);
+        (done, start.at, took)
     }
 
     /// How long so many transactions wait for the next one before they are written: not at all unless the operator wants

@@ -8,14 +8,17 @@ use super::*;
 use crate::config::Settings;
 use crate::disk::mem::MemDisk;
 use crate::driver::{MemberRules, MemberWorker, SnapshotPolicy, start};
-use crate::limits::CORE_BUDGET_MS;
+use crate::limits::{CORE_BUDGET_MS, LOG_BATCH_BYTES};
 use crate::replica::member::MemberInput;
-use crate::replica::{Input, Node, ReplicaConfig, Request, Silent};
+use crate::replica::{Input, Node, ReplicaConfig, Request, Silent, Wake};
 use crate::server::clients::tls::SecureClients;
+use crate::server::runtime::disk_thread::DiskThread;
+use crate::server::runtime::executor::Submit;
 use crate::server::telemetry::status::Facts;
 use crate::storage::{Dirs, Rules};
 use crate::tree::TreeConfig;
-use crate::types::{ServerId, SessionId};
+use crate::types::{ConnId, ServerId, SessionId, Zxid};
+use crate::zab::Proposal;
 
 /// One that takes longer than the budget.
 const HEAVY: i64 = 0;
@@ -178,4 +181,58 @@ fn unfinished_work_goes_on_at_once_behind_the_messages_that_wait() {
     let (seen, rests) = rig.run_once();
     assert_eq!(seen, ["client 1", "portion", "outputs"]);
     assert!(rests);
+}
+
+struct SlowWake(u64, Arc<Mutex<Vec<u64>>>);
+
+impl Wake for SlowWake {
+    fn wake(&self) {
+        if self.0 == 0 {
+            std::thread::sleep(Duration::from_millis(CORE_BUDGET_MS));
+        }
+        self.1.lock().push(self.0);
+    }
+}
+
+#[test]
+fn a_crowd_is_woken_in_order_over_several_batches_and_before_the_end() {
+    let (mut rig, woken) = (Rig::new(), Arc::<Mutex<Vec<u64>>>::default());
+    let (crowd, peer) = (0..2 * WOKEN_AT_ONCE as u64, "127.0.0.1:1".parse().expect("an address"));
+    let conn = |n| Conn::new(ConnId(n), peer, false, clock::now(), Box::new(SlowWake(n, Arc::clone(&woken))));
+    rig.core.touched.extend(crowd.clone().map(conn));
+    rig.inbox.close();
+    assert!(!rig.run_once().1 && !rig.core.is_finished());
+    assert_eq!(woken.lock().len(), WOKEN_AT_ONCE);
+    rig.run_once();
+    assert!(woken.lock().iter().copied().eq(crowd) && rig.core.is_finished());
+}
+
+impl Submit for Queue<CoreMessage> {
+    fn submit(&self, message: CoreMessage) {
+        self.push(message);
+    }
+}
+
+#[test]
+fn each_write_of_a_long_group_is_acknowledged_by_itself() {
+    let rig = Rig::new();
+    let disk = Arc::clone(&rig.core.core.disk);
+    let append = |(zxid, thirds): (i64, usize)| {
+        let mut bytes = vec![0; LOG_BATCH_BYTES / 3 * thirds];
+        bytes[12..20].copy_from_slice(&zxid.to_be_bytes());
+        DiskOp::Append(Proposal { zxid: Zxid(zxid), bytes: bytes.into() })
+    };
+    let mut ops: Vec<DiskOp> = (1..).zip([1, 1, 1, 4, 1]).map(append).collect();
+    assert!(disk.append_now(&mut ops).is_none(), "too much for the core");
+    disk.inbox.push_all(&mut ops.into_iter().map(|op| DiskWork::Op(op, clock::mono())).collect());
+    disk.inbox.push(DiskWork::Finish);
+    DiskThread { disk, core: rig.inbox.clone(), inbox: rig.inbox.clone() }.run();
+    let mut told = Vec::new();
+    rig.inbox.take(&mut told, Some(Duration::ZERO));
+    let durable = told.iter().filter_map(|message| {
+        let CoreMessage::Disk(answers) = message else { return None };
+        let DiskDone::Logged { durable, .. } = answers.first()? else { return None };
+        Some(durable.as_ref()?.get().0)
+    });
+    assert_eq!(durable.collect::<Vec<_>>(), [2, 3, 4, 5]);
 }
