@@ -46,6 +46,7 @@ struct World {
     recording: bool,
     next_ino: Ino,
     ops: u64,
+    bytes_read: u64,
     plan: Option<Plan>,
     capacity: Option<u64>,
     unreadable: Vec<PathBuf>,
@@ -134,6 +135,11 @@ impl MemDisk {
     /// Operations so far (those that change something, and syncs).
     pub fn ops(&self) -> u64 {
         self.world().ops
+    }
+
+    /// Bytes that were read so far.
+    pub fn bytes_read(&self) -> u64 {
+        self.world().bytes_read
     }
 
     /// Makes the `at`-th operation from the start of the disk fail, and all later ones if `sticky`.
@@ -330,7 +336,7 @@ impl DiskFile for MemFile {
     }
 
     fn read_at(&self, buf: &mut [u8], at: u64) -> io::Result<usize> {
-        let w = self.disk.world();
+        let mut w = self.disk.world();
         if w.unreadable.contains(&self.path) {
             return Err(Fault::Io.error());
         }
@@ -340,6 +346,7 @@ impl DiskFile for MemFile {
         if let (Some(to), Some(from)) = (buf.get_mut(..n), rest.get(..n)) {
             to.copy_from_slice(from);
         }
+        w.bytes_read += n as u64;
         Ok(n)
     }
 

@@ -5,7 +5,7 @@
 //! * What is left over is due at once: messages, pings and acknowledgements pass between two steps.
 
 /// Units of work in one step of the replicated state machine: a unit is a znode changed, a connection told, or half a
-/// KiB of an answer, some microseconds each. A step takes a few milliseconds; the one transaction that reaches the
+/// KiB of data written or answered, some microseconds each. A step takes a few milliseconds; the one transaction that reaches the
 /// bound is finished.
 pub const STEP_WORK: u64 = 2000;
 
@@ -23,10 +23,16 @@ pub const EPHEMERAL_BYTES_AT_ONCE: usize = 256 << 10;
 pub const SESSIONS_AT_ONCE: usize = 1024;
 
 /// Containers and TTL nodes that one step of the scan looks at.
-pub const EXPIRY_SCAN_NODES: usize = 8192;
+pub const EXPIRY_SCAN_NODES: usize = 2048;
 
 /// Containers and TTL nodes that wait to be deleted; the scan goes on when they are gone.
 pub const EXPIRED_NODES_LISTED: usize = 16_384;
 
 /// Containers and TTL nodes that one step deletes, however late it is.
 pub const REAPED_AT_ONCE: usize = 64;
+
+/// Bytes from which a multi counts [`LONG_MULTI_WEIGHT`] times towards [`super::OUTSTANDING_BYTES`].
+pub const LONG_MULTI: usize = 2048;
+
+/// Each part costs as much as a request, and others wait behind all of them: this leaves some 10,000 under way.
+pub const LONG_MULTI_WEIGHT: usize = 32;

@@ -4,8 +4,8 @@
 /// few is gone at once, and the memory of one with millions comes back also where no timer asks for it.
 pub const WATCHES_SWEPT_PER_CHANGE: usize = 8;
 
-/// Watches of closed connections that are taken out under one hold of the table: about 3 ms.
-pub const WATCHES_SWEPT_AT_ONCE: usize = 2048;
+/// Watches of closed connections that are taken out under one hold of the table: about 1.5 ms.
+pub const WATCHES_SWEPT_AT_ONCE: usize = 1024;
 
 /// Watches that a listing copies out under one hold of the table: about 1 ms.
 pub const WATCHES_LISTED_AT_ONCE: usize = 4096;

@@ -23,6 +23,7 @@ use crate::auth::rules::{Rule, rule};
 use crate::auth::sasl::Refusal;
 use crate::error::Code;
 use crate::jute::Reader;
+use crate::limits::{LONG_MULTI, LONG_MULTI_WEIGHT};
 use crate::proto::{ConnectRequest, OpCode, Request as Decoded, RequestHeader, error_reply};
 use crate::types::{Instant, Now, Zxid, mutant};
 use bytes::Bytes;
@@ -100,7 +101,9 @@ fn request(
         read::answer(shared, &shared.store(), &ask, now.mono);
         return Accepted::Answered;
     }
-    shared.begin_flight(conn, body.len());
+    let weight =
+        if served == Some(OpCode::Multi) && body.len() >= LONG_MULTI { LONG_MULTI_WEIGHT } else { 1 };
+    shared.begin_flight(conn, body.len() * weight);
     Accepted::ToCore(Input::Request(Request {
         conn: conn.clone(),
         xid: header.xid,

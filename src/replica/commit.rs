@@ -32,7 +32,7 @@ use crate::session::EXPIRED;
 use crate::tree::Changes;
 use crate::txn::{Record, Txn, kind};
 use crate::types::stages::StageTimes;
-use crate::types::{Now, ServerRole, SessionId, Zxid, path};
+use crate::types::{Now, ServerRole, SessionId, Zxid, mutant, path};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -92,10 +92,13 @@ impl Node {
         if commits {
             self.round_begins(&shared);
         }
+        self.answer_unfinished(&shared, now);
         let end = self.step_end();
         while self.work_off(&shared, end, now) {}
-        self.behind = !self.digest_state.is_lost() && self.pipeline.is_ready(self.committed);
-        self.answer_syncs(now);
+        let unfinished =
+            matches!(&self.role, RoleState::Learning(learning) if !learning.unfinished.is_empty());
+        self.behind = !self.digest_state.is_lost() && (unfinished || self.pipeline.is_ready(self.committed));
+        self.answer_syncs(end, now);
         self.tell_applied(None);
         // Connections count there, too: once a round, not once a request.
         match std::mem::take(&mut self.answered) {
@@ -139,9 +142,13 @@ impl Node {
             if self.digest_state.is_lost() || self.work >= end {
                 return false;
             }
+            if let Some(session) = self.reads_before_next() {
+                self.answer_ready(shared, &store, session, end, now);
+                continue;
+            }
             match self.pipeline.pop_ready(self.limit()) {
                 None => return false,
-                Some(Entry::Txn(pending)) => self.apply(shared, &mut store, pending, now),
+                Some(Entry::Txn(pending)) => self.apply(shared, &mut store, pending, end, now),
                 Some(Entry::Read(request)) => self.read(shared, &store, &request, now),
                 Some(Entry::Refused(request, code)) => self.refuse(&store, &request, code, now),
             }
@@ -149,7 +156,7 @@ impl Node {
         true
     }
 
-    fn apply(&mut self, shared: &Shared, store: &mut Store, mut pending: Pending, now: Now) {
+    fn apply(&mut self, shared: &Shared, store: &mut Store, mut pending: Pending, end: u64, now: Now) {
         let header = pending.record.header;
         let queued = matches!(pending.source, Source::Queued).then_some(SessionId(header.client_id));
         let mut queue = queued.and_then(|session| self.dequeue(shared, store, session, &mut pending, now));
@@ -199,7 +206,7 @@ impl Node {
         }
         let reads = self.round.reads;
         if let Some(session) = queued {
-            self.answer_ready(shared, store, session, now);
+            self.answer_ready(shared, store, session, end, now);
         }
         if let Some(queue) = &mut queue {
             queue.reads_after = self.round.reads - reads;
@@ -371,16 +378,23 @@ impl Node {
             }
         }
         self.session_conns.clear();
+        if mutant::on("watches-go-before-election") {
+            self.shared.watches.lock().sweep(usize::MAX);
+        }
     }
 }
 
-/// Bytes of an answer that cost as much as a change of a znode.
+/// Bytes of data, written or answered, that cost as much as a change of a znode.
 const BYTES_A_UNIT: usize = 512;
 
 /// What applying a transaction costs that took away `deleted` znodes.
 fn units(txn: &Txn, deleted: usize) -> u64 {
-    let parts = if let Txn::Multi(parts) = txn { parts.len() } else { 0 };
-    1 + parts.max(deleted) as u64
+    let data = |txn: &Txn| one_written(txn).map_or(0, |(_, bytes)| bytes / BYTES_A_UNIT);
+    let (parts, data) = match txn {
+        Txn::Multi(parts) => (parts.len(), parts.iter().map(|part| data(&part.txn)).sum()),
+        one => (0, data(one)),
+    };
+    (1 + parts.max(deleted) + data) as u64
 }
 
 /// Tells which znodes a transaction has written.

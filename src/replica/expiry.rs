@@ -97,9 +97,9 @@ impl Node {
         let (wall, never_used) = (now.wall_ms, config.container_never_used_ms);
         let mut found = Vec::new();
         let store = self.shared.store();
+        let nodes = if mutant::on("expiry-scan-at-once") { usize::MAX } else { EXPIRY_SCAN_NODES };
         // Containers first, then TTL nodes: a small tree is done with both at once.
-        let more =
-            (0..2).all(|_| store.tree.expiry_step(scan, EXPIRY_SCAN_NODES, wall, never_used, &mut found));
+        let more = (0..2).all(|_| store.tree.expiry_step(scan, nodes, wall, never_used, &mut found));
         if !more {
             reaper.scan = None;
         }

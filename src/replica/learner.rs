@@ -19,11 +19,12 @@ use super::shared::Shared;
 use super::store::Store;
 use crate::error::Code;
 use crate::jute::{Reader, Writer};
+use crate::limits::STEP_WORK;
 use crate::peer::{Forwarded, Revalidation, Touch};
 use crate::proto::{OpCode, Request as Decoded};
 use crate::txn;
 use crate::types::stages::StageTimes;
-use crate::types::{Now, SessionId, Zxid};
+use crate::types::{Now, SessionId, Zxid, mutant};
 use crate::zab::Proposal;
 use bytes::Bytes;
 
@@ -158,13 +159,43 @@ impl Node {
         None
     }
 
-    /// Answers what the session waits for no longer.
-    pub(super) fn answer_ready(&mut self, shared: &Shared, store: &Store, session: SessionId, now: Now) {
+    /// Answers what the session waits for no longer, until the work reaches `end`; then the node is behind.
+    pub(super) fn answer_ready(
+        &mut self,
+        shared: &Shared,
+        store: &Store,
+        session: SessionId,
+        end: u64,
+        now: Now,
+    ) {
         while let RoleState::Learning(learning) = &mut self.role
-            && let Some(entry) = learning.pop_ready(session)
+            && learning.is_ready(session)
         {
+            if self.work >= end && !mutant::on("held-reads-at-once") {
+                self.behind = true;
+                return learning.unfinished.push_back(session);
+            }
+            let Some(entry) = learning.pop(session) else { return };
             self.answer_waiting(shared, store, entry, now);
         }
+    }
+
+    /// Goes on with what earlier steps left. It has a budget of its own: a client that reads without a pause stops no commit.
+    pub(super) fn answer_unfinished(&mut self, shared: &Shared, now: Now) {
+        let end = self.work + STEP_WORK / 2;
+        while self.work < end
+            && let RoleState::Learning(learning) = &mut self.role
+            && let Some(session) = learning.unfinished.pop_front()
+        {
+            self.answer_ready(shared, &shared.store(), session, end, now);
+        }
+    }
+
+    /// The session of the next transaction, if reads of it are left that must not see that transaction.
+    pub(super) fn reads_before_next(&self) -> Option<SessionId> {
+        let RoleState::Learning(learning) = &self.role else { return None };
+        learning.unfinished.front()?;
+        self.pipeline.next_queued().filter(|session| learning.is_ready(*session))
     }
 
     fn answer_waiting(&mut self, shared: &Shared, store: &Store, entry: Waiting, now: Now) {
@@ -184,22 +215,22 @@ impl Node {
     pub fn synced(&mut self, now: Now) {
         if let RoleState::Learning(learning) = &mut self.role {
             learning.sync_waits(self.committed);
-            self.answer_syncs(now);
+            self.answer_syncs(self.step_end(), now);
         }
     }
 
     /// Answers the syncs for which the tree has come far enough.
-    pub(super) fn answer_syncs(&mut self, now: Now) {
+    pub(super) fn answer_syncs(&mut self, end: u64, now: Now) {
         while let RoleState::Learning(learning) = &mut self.role
             && let Some(zxid) = learning.next_sync()
         {
             let shared = self.shared.clone();
             let store = shared.store();
-            if self.behind && store.tree.last_zxid() < zxid {
+            if self.behind && self.pipeline.is_ready(zxid) {
                 return;
             }
             if let Some(session) = learning.sync_answered() {
-                self.answer_ready(&shared, &store, session, now);
+                self.answer_ready(&shared, &store, session, end, now);
             }
         }
     }

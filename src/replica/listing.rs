@@ -18,7 +18,7 @@ use crate::jute::{Reader, Writer};
 use crate::limits::{CHILDREN_COPIED, PIECES_AT_ONCE};
 use crate::proto::{FrameBuilder, OpCode, ReplyHeader, Request, RequestHeader};
 use crate::tree::NodeView;
-use crate::types::{Instant, Zxid};
+use crate::types::{Instant, Zxid, mutant};
 use crate::watch::WatchKind;
 use std::sync::Arc;
 
@@ -43,7 +43,8 @@ pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
         conn.forget_names(); // of a parent that has become small
         return true;
     };
-    conn.with_names(|names| node.shared_names(names, PIECES_AT_ONCE).is_some())
+    let pieces = if mutant::on("listing-at-once") { usize::MAX } else { PIECES_AT_ONCE };
+    conn.with_names(|names| node.shared_names(names, pieces).is_some())
 }
 
 /// A parent with many children, if whoever asks may list it.

@@ -30,7 +30,7 @@ use crate::disk::Durable;
 use crate::limits::WATCHES_SWEPT_AT_ONCE;
 use crate::session::{IdSource, Tracker};
 use crate::tree::Tree;
-use crate::types::{Instant, Now, ServerId, SessionId, Zxid};
+use crate::types::{Instant, Now, ServerId, SessionId, Zxid, mutant};
 use crate::zab::Proposal;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -261,6 +261,9 @@ impl Node {
         conn.set_phase(Phase::Closed);
         self.shared.conns.lock().remove(&conn.id);
         self.forget_watches(conn);
+        if mutant::on("watches-go-at-once") {
+            self.shared.watches.lock().sweep(usize::MAX);
+        }
         let id = conn.session_id();
         if self.session_conns.get(&id).is_some_and(|c| c.id == conn.id) {
             self.session_conns.remove(&id);

@@ -13,7 +13,7 @@ use crate::limits::CHANGES_KEPT;
 use crate::proto::OpCode;
 use crate::txn::{Record, TxnHeader};
 use crate::types::stages::StageTimes;
-use crate::types::{Instant, LinkId, Zxid};
+use crate::types::{Instant, LinkId, SessionId, Zxid};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -150,6 +150,16 @@ impl Pipeline {
             None => false,
             Some(Entry::Txn(p)) => p.record.header.zxid <= committed,
             Some(_) => true,
+        }
+    }
+
+    /// The session in whose queue the first entry has its place, on a learner.
+    pub fn next_queued(&self) -> Option<SessionId> {
+        match self.entries.front()? {
+            Entry::Txn(Pending { record, source: Source::Queued, .. }) => {
+                Some(SessionId(record.header.client_id))
+            }
+            _ => None,
         }
     }
 

@@ -55,6 +55,8 @@ pub(super) struct SessionQueues {
     serving: bool,
     queues: HashMap<SessionId, Queue>,
     waiting: usize,
+    /// Sessions that had more answers ready than a step may give.
+    pub unfinished: VecDeque<SessionId>,
     /// Syncs in the order in which they were sent: the leader answers them so, without a name.
     syncs: VecDeque<(SessionId, u64)>,
     /// Syncs that the leader has answered: up to where the tree has to be for each.
@@ -80,6 +82,7 @@ impl SessionQueues {
             serving: false,
             queues: HashMap::new(),
             waiting: 0,
+            unfinished: VecDeque::new(),
             syncs: VecDeque::new(),
             answered: VecDeque::new(),
             numbered: 0,
@@ -171,12 +174,10 @@ impl SessionQueues {
         Some(entry)
     }
 
-    /// Takes the first entry of a session if it waits for nothing.
-    pub fn pop_ready(&mut self, session: SessionId) -> Option<Waiting> {
-        match self.queues.get(&session)?.entries.front()? {
-            Waiting::Write { .. } | Waiting::Sync { done: false, .. } => None,
-            _ => self.pop(session),
-        }
+    /// Does the first entry of a session wait for nothing?
+    pub fn is_ready(&self, session: SessionId) -> bool {
+        let first = self.queues.get(&session).and_then(|queue| queue.entries.front());
+        !matches!(first, None | Some(Waiting::Write { .. } | Waiting::Sync { done: false, .. }))
     }
 
     /// The leader has answered a sync: it is to be told of when the tree is at `zxid`.
@@ -247,6 +248,7 @@ impl SessionQueues {
     pub fn stop(&mut self) -> Vec<Arc<Conn>> {
         self.serving = false;
         self.syncs.clear();
+        self.unfinished.clear();
         self.answered.clear();
         self.renewals.clear();
         self.out.clear();

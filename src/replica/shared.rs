@@ -96,6 +96,11 @@ impl Shared {
         self.conns.lock().values().cloned().collect()
     }
 
+    /// Entries of the tree and of the watch tables that any thread has gone through since the last call.
+    pub fn take_visited(&self) -> u64 {
+        self.store().tree.take_visited() + self.watches.lock().take_swept()
+    }
+
     /// Requests under way in the core.
     pub fn outstanding(&self) -> usize {
         self.outstanding.load(Ordering::Relaxed)

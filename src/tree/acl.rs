@@ -10,9 +10,11 @@
 //! * Slot 0 is the open list with id -1 and stays.
 //! * Lists are equal only in the same order, as in Java.
 //! * `open_uses` is the sum of the uses of all lists that let anybody change something.
+//! * Neither a new list nor a snapshot goes through all lists: indexes grow shard by shard, and [`AclSlots`] is shared.
 
+use super::chunked::Chunked;
+use super::index::Index;
 use crate::types::{Acl, perms};
-use hashbrown::HashMap;
 use std::sync::Arc;
 
 /// A shared ACL list.
@@ -23,30 +25,62 @@ pub const OPEN_ACL_ID: i64 = -1;
 /// Slot of the open list.
 pub(super) const OPEN_SLOT: u32 = 0;
 
-#[derive(Debug)]
+/// Slots that are copied when one of them changes during a snapshot.
+const CHUNK: usize = 128;
+
+/// Id and list of each slot. A clone shares the chunks until they change.
+#[derive(Clone, Debug, Default)]
+pub(super) struct AclSlots(Vec<Arc<[Option<Entry>; CHUNK]>>);
+
+#[derive(Clone, Debug)]
 struct Entry {
     id: i64,
     list: AclList,
-    uses: u64,
-    /// Does it let anybody change something?
+}
+
+impl AclSlots {
+    #[inline]
+    fn get(&self, slot: u32) -> Option<&Entry> {
+        self.0.get(slot as usize / CHUNK)?[slot as usize % CHUNK].as_ref()
+    }
+
+    fn replace(&mut self, slot: u32, entry: Option<Entry>) -> Option<Entry> {
+        let (chunk, at) = (slot as usize / CHUNK, slot as usize % CHUNK);
+        if chunk == self.0.len() {
+            self.0.push(Arc::new([const { None }; CHUNK]));
+        }
+        std::mem::replace(&mut Arc::make_mut(&mut self.0[chunk])[at], entry)
+    }
+
+    pub(super) fn id(&self, slot: u32) -> i64 {
+        self.get(slot).map_or(OPEN_ACL_ID, |e| e.id)
+    }
+
+    /// Every stored list with its id, by slot.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (i64, &AclList)> {
+        self.0.iter().flat_map(|chunk| chunk.iter().flatten()).map(|e| (e.id, &e.list))
+    }
+}
+
+#[derive(Debug, Default)]
+struct Uses {
+    nodes: u64,
+    /// Does the list let anybody change something?
     open: bool,
 }
 
-impl Entry {
-    fn new(id: i64, list: AclList) -> Entry {
-        let changes = perms::ALL & !perms::READ;
-        let anybody =
-            |acl: &Acl| acl.id.scheme == "world" && acl.id.id == "anyone" && acl.perms & changes != 0;
-        Entry { id, open: list.iter().any(anybody), list, uses: 0 }
-    }
+fn is_open(list: &[Acl]) -> bool {
+    let changes = perms::ALL & !perms::READ;
+    list.iter().any(|acl| acl.id.scheme == "world" && acl.id.id == "anyone" && acl.perms & changes != 0)
 }
 
 #[derive(Debug)]
 pub(super) struct AclTable {
-    entries: Vec<Option<Entry>>,
+    slots: AclSlots,
+    uses: Chunked<Uses>,
     free: Vec<u32>,
-    by_list: HashMap<AclList, u32>,
-    by_id: HashMap<i64, u32>,
+    by_list: Index,
+    by_id: Index,
     /// The highest id given so far.
     last_id: i64,
     /// The slot that was interned last: creates come in runs with the same list.
@@ -56,17 +90,18 @@ pub(super) struct AclTable {
 }
 
 impl AclTable {
-    pub(super) fn new() -> AclTable {
-        let open: AclList = Arc::from([Acl::open()]);
-        let first = Entry::new(OPEN_ACL_ID, open.clone());
+    pub(super) fn new(seed: u64) -> AclTable {
+        let mut uses = Chunked::new();
+        uses.push(Uses { nodes: 0, open: true });
         AclTable {
-            entries: vec![Some(first)],
+            slots: AclSlots::default(),
+            uses,
             free: Vec::new(),
-            by_list: HashMap::new(),
-            by_id: HashMap::new(),
+            by_list: Index::new(seed),
+            by_id: Index::new(seed),
             last_id: 0,
             recent: OPEN_SLOT,
-            open,
+            open: Arc::from([Acl::open()]),
             open_uses: 0,
         }
     }
@@ -74,12 +109,12 @@ impl AclTable {
     /// The list in a slot.
     #[inline]
     pub(super) fn list(&self, slot: u32) -> &AclList {
-        self.entries[slot as usize].as_ref().map_or(&self.open, |e| &e.list)
+        self.slots.get(slot).map_or(&self.open, |e| &e.list)
     }
 
     /// The id of a slot.
     pub(super) fn id(&self, slot: u32) -> i64 {
-        self.entries[slot as usize].as_ref().map_or(OPEN_ACL_ID, |e| e.id)
+        self.slots.id(slot)
     }
 
     /// The slot of a list, one use more. A new list gets the next id.
@@ -97,63 +132,52 @@ impl AclTable {
     }
 
     fn slot_of(&self, list: &[Acl]) -> Option<u32> {
-        if self.recent != OPEN_SLOT
-            && let Some(Some(e)) = self.entries.get(self.recent as usize)
-            && *e.list == *list
-        {
-            return Some(self.recent);
-        }
-        self.by_list.get(list).copied()
+        let has = |slot| self.slots.get(slot).is_some_and(|e| *e.list == *list);
+        if has(self.recent) { Some(self.recent) } else { self.by_list.find(self.by_list.hash_of(list), has) }
+    }
+
+    fn slot_of_id(&self, id: i64) -> Option<u32> {
+        self.by_id.find(self.by_id.hash_of(id), |slot| self.id(slot) == id)
     }
 
     fn add(&mut self, id: i64, list: AclList) -> u32 {
-        let entry = Some(Entry::new(id, list.clone()));
-        let slot = match self.free.pop() {
-            Some(slot) => {
-                self.entries[slot as usize] = entry;
-                slot
-            }
-            None => {
-                self.entries.push(entry);
-                self.entries.len() as u32 - 1
-            }
-        };
-        self.by_list.insert(list, slot);
-        self.by_id.insert(id, slot);
+        let slot = self.free.pop().unwrap_or_else(|| self.uses.push(Uses::default()));
+        self.uses[slot] = Uses { nodes: 0, open: is_open(&list) };
+        let hash = self.by_list.hash_of(&*list);
+        // Two ids may have equal lists in a snapshot: the list leads to the later one.
+        if let Some(earlier) = self.by_list.find(hash, |other| *self.list(other) == list) {
+            self.by_list.remove(hash, earlier);
+        }
+        self.by_list.insert(hash, slot);
+        self.by_id.insert(self.by_id.hash_of(id), slot);
+        self.slots.replace(slot, Some(Entry { id, list }));
         slot
     }
 
     /// One use more.
     pub(super) fn hold(&mut self, slot: u32) {
-        if let Some(Some(e)) = self.entries.get_mut(slot as usize) {
-            e.uses += 1;
-            self.open_uses += u64::from(e.open);
-        }
+        let uses = &mut self.uses[slot];
+        uses.nodes += 1;
+        self.open_uses += u64::from(uses.open);
     }
 
     /// One use less; the last one removes the entry.
     pub(super) fn release(&mut self, slot: u32) {
-        if let Some(Some(e)) = self.entries.get_mut(slot as usize) {
-            self.open_uses -= u64::from(e.open && e.uses > 0);
-            e.uses = e.uses.saturating_sub(1);
-            if e.uses == 0 && slot != OPEN_SLOT {
-                self.remove(slot);
-            }
+        let uses = &mut self.uses[slot];
+        self.open_uses -= u64::from(uses.open && uses.nodes > 0);
+        uses.nodes = uses.nodes.saturating_sub(1);
+        if uses.nodes == 0 && slot != OPEN_SLOT {
+            self.remove(slot);
         }
     }
 
     fn remove(&mut self, slot: u32) {
-        let Some(entry) = self.entries.get_mut(slot as usize).and_then(Option::take) else { return };
-        self.open_uses -= if entry.open { entry.uses } else { 0 };
-        // Two ids may have had equal lists in a snapshot: the text leads to one of them.
-        if self.by_list.get(&entry.list) == Some(&slot) {
-            self.by_list.remove(&entry.list);
-        }
-        self.by_id.remove(&entry.id);
+        let Some(entry) = self.slots.replace(slot, None) else { return };
+        let uses = std::mem::take(&mut self.uses[slot]);
+        self.open_uses -= if uses.open { uses.nodes } else { 0 };
+        self.by_list.remove(self.by_list.hash_of(&*entry.list), slot);
+        self.by_id.remove(self.by_id.hash_of(entry.id), slot);
         self.free.push(slot);
-        if self.recent == slot {
-            self.recent = OPEN_SLOT;
-        }
     }
 
     /// Takes a list with its id from a snapshot, unused so far. The id -1 is not stored
@@ -163,7 +187,7 @@ impl AclTable {
             return;
         }
         self.last_id = self.last_id.max(id);
-        if let Some(&slot) = self.by_id.get(&id) {
+        if let Some(slot) = self.slot_of_id(id) {
             self.remove(slot);
         }
         self.add(id, Arc::from(list));
@@ -171,15 +195,15 @@ impl AclTable {
 
     /// The slot of an id of a snapshot, one use more; `None` when the table lacks it.
     pub(super) fn hold_id(&mut self, id: i64) -> Option<u32> {
-        let slot = if id == OPEN_ACL_ID { OPEN_SLOT } else { *self.by_id.get(&id)? };
+        let slot = if id == OPEN_ACL_ID { OPEN_SLOT } else { self.slot_of_id(id)? };
         self.hold(slot);
         Some(slot)
     }
 
     /// Removes what no node uses.
     pub(super) fn purge_unused(&mut self) {
-        for slot in 1..self.entries.len() as u32 {
-            if self.entries[slot as usize].as_ref().is_some_and(|e| e.uses == 0) {
+        for slot in 1..self.uses.len() {
+            if self.uses[slot].nodes == 0 {
                 self.remove(slot);
             }
         }
@@ -190,19 +214,18 @@ impl AclTable {
         self.open_uses
     }
 
-    /// Every stored list with its id, by slot.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (i64, &AclList)> {
-        self.entries.iter().skip(1).flatten().map(|e| (e.id, &e.list))
+    /// [`AclTable::open_uses`] counted anew.
+    pub(super) fn count_open_uses(&self) -> u64 {
+        (0..self.uses.len()).map(|slot| &self.uses[slot]).filter(|u| u.open).map(|u| u.nodes).sum()
     }
 
-    /// The id of every slot, for a snapshot that reads slots of this moment later.
-    pub(super) fn ids(&self) -> Vec<i64> {
-        self.entries.iter().map(|e| e.as_ref().map_or(OPEN_ACL_ID, |e| e.id)).collect()
+    pub(super) fn slots(&self) -> &AclSlots {
+        &self.slots
     }
 
     /// Lists in the table, the open one not counted (`aclCacheSize`).
     pub(super) fn len(&self) -> usize {
-        self.by_id.len()
+        self.uses.len() as usize - 1 - self.free.len()
     }
 }
 
@@ -210,8 +233,7 @@ impl AclTable {
 impl AclTable {
     /// Uses by slot, where there are any.
     pub(super) fn uses(&self) -> std::collections::BTreeMap<u32, u64> {
-        let used = |(slot, e): (u32, &Option<Entry>)| Some((slot, e.as_ref()?.uses));
-        (0u32..).zip(&self.entries).filter_map(used).filter(|(_, uses)| *uses > 0).collect()
+        (0..self.uses.len()).map(|slot| (slot, self.uses[slot].nodes)).filter(|(_, uses)| *uses > 0).collect()
     }
 }
 
@@ -225,7 +247,7 @@ mod tests {
 
     #[test]
     fn ids_count_up_and_are_not_used_again() {
-        let mut t = AclTable::new();
+        let mut t = AclTable::new(0);
         let a = t.intern(&list(1));
         let b = t.intern(&list(31));
         assert_eq!((t.id(a), t.id(b)), (1, 2), "an explicit open list has an id of its own");
@@ -241,25 +263,36 @@ mod tests {
 
     #[test]
     fn what_anybody_may_change_is_counted_as_it_comes_and_goes() {
-        let mut t = AclTable::new();
-        let counted =
-            |t: &AclTable| t.entries.iter().flatten().filter(|e| e.open).map(|e| e.uses).sum::<u64>();
+        let mut t = AclTable::new(0);
         let (read, all) = (t.intern(&list(perms::READ)), t.intern(&list(perms::ALL)));
         t.hold(OPEN_SLOT);
         t.hold(all);
-        assert_eq!((t.open_uses(), counted(&t)), (3, 3));
+        assert_eq!((t.open_uses(), t.count_open_uses()), (3, 3));
         t.release(all);
         t.release(read);
         t.release(OPEN_SLOT);
         t.release(OPEN_SLOT);
-        assert_eq!((t.open_uses(), counted(&t)), (1, 1));
+        assert_eq!((t.open_uses(), t.count_open_uses()), (1, 1));
         t.load(t.id(all), list(perms::WRITE));
-        assert_eq!((t.open_uses(), counted(&t)), (0, 0), "another list has its id");
+        assert_eq!((t.open_uses(), t.count_open_uses()), (0, 0), "another list has its id");
+    }
+
+    #[test]
+    fn a_snapshot_keeps_its_lists_and_a_change_copies_one_chunk() {
+        let mut t = AclTable::new(0);
+        let slots: Vec<u32> = (1..=1000).map(|n| t.intern(&list(n))).collect();
+        let before = t.slots().clone();
+        t.release(slots[500]);
+        assert_eq!(t.intern(&list(5000)), slots[500]);
+        assert_eq!((before.id(slots[500]), t.id(slots[500])), (501, 1001));
+        assert!(before.iter().map(|(id, list)| (id as i32, list[0].perms)).eq((1..=1000).map(|n| (n, n))));
+        assert_eq!(before.0.iter().zip(&t.slots.0).filter(|(a, b)| !Arc::ptr_eq(a, b)).count(), 1);
+        assert_eq!((t.intern(&list(7)), t.len()), (slots[6], 1000));
     }
 
     #[test]
     fn the_open_list_stays() {
-        let mut t = AclTable::new();
+        let mut t = AclTable::new(0);
         t.release(OPEN_SLOT);
         t.release(OPEN_SLOT);
         assert_eq!(t.id(OPEN_SLOT), OPEN_ACL_ID);
@@ -269,14 +302,14 @@ mod tests {
 
     #[test]
     fn a_loaded_table_goes_on_after_its_highest_id_and_drops_what_nobody_uses() {
-        let mut t = AclTable::new();
+        let mut t = AclTable::new(0);
         t.load(7, list(1));
         t.load(5, list(2));
         t.load(9, list(1));
         assert!(t.hold_id(7).is_some() && t.hold_id(5).is_some());
         assert_eq!(t.hold_id(8), None);
         t.purge_unused();
-        assert_eq!(t.iter().map(|(id, _)| id).collect::<Vec<_>>(), vec![7, 5]);
+        assert_eq!(t.slots().iter().map(|(id, _)| id).collect::<Vec<_>>(), vec![7, 5]);
         let new = t.intern(&list(4));
         assert_eq!(t.id(new), 10);
     }

@@ -28,11 +28,11 @@ struct Pieces {
 
 impl ChildNames {
     /// Makes up to `limit` missing pieces; all of them, if none is missing then.
-    pub(super) fn make<'n>(
+    pub(super) fn make(
         &self,
         children: &[u32],
-        name: impl Fn(u32) -> &'n [u8],
         limit: usize,
+        encode: impl Fn(&[u32]) -> Bytes,
     ) -> Option<Vec<Bytes>> {
         let mut pieces = self.0.lock();
         let Pieces { list, made } = &mut *pieces;
@@ -43,7 +43,7 @@ impl ChildNames {
         for (piece, children) in list.iter_mut().zip(children.chunks(NAMES_IN_A_PIECE)) {
             if piece.is_none() {
                 left = left.checked_sub(1)?;
-                *piece = Some(encode(children, &name));
+                *piece = Some(encode(children));
                 *made += 1;
             }
         }
@@ -59,7 +59,7 @@ impl ChildNames {
     }
 }
 
-fn encode<'n>(children: &[u32], name: &impl Fn(u32) -> &'n [u8]) -> Bytes {
+pub(super) fn encode_names<'n>(children: &[u32], name: impl Fn(u32) -> &'n [u8]) -> Bytes {
     let mut out = Vec::with_capacity(children.iter().map(|child| name(*child).len() + 4).sum());
     let mut w = Writer::new(&mut out);
     for child in children {

@@ -59,11 +59,14 @@ impl Tree {
         never_used_ms: i64,
         found: &mut Vec<String>,
     ) -> Option<u32> {
+        let mut visited = 0;
         for id in ids.by_ref().take(nodes) {
+            visited += 1;
             if self.expired(id, wall_ms, never_used_ms) {
                 found.push(self.store.path(id));
             }
         }
+        self.note_visited(visited);
         ids.next()
     }
 

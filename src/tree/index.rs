@@ -1,8 +1,8 @@
-//! From (parent, name) to a node's number.
+//! From a key to a number: (parent, name) to a node, an ACL or its id to a slot.
 //!
 //! # Invariants
 //!
-//! * An entry is a node's number and 32 bits of its key's hash; keys are compared where
+//! * An entry is a number and 32 bits of its key's hash; keys are compared where
 //!   they lie, and only when those bits agree.
 //! * The index is cut into shards, each growing by itself from the bits it keeps: no
 //!   single write pays for the whole tree, and growing reads no names.
@@ -10,7 +10,7 @@
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
-use std::hash::{BuildHasher, Hasher};
+use std::hash::{BuildHasher, Hash, Hasher};
 
 /// Shards, a power of two: with 10 million nodes one growth moves 10 thousand entries.
 const SHARDS: usize = 1024;
@@ -57,6 +57,10 @@ impl Index {
         h.write_u32(parent);
         h.write(name);
         KeyHash(h.finish())
+    }
+
+    pub(super) fn hash_of(&self, key: impl Hash) -> KeyHash {
+        KeyHash(self.state.hash_one(key))
     }
 
     /// The number among those of this hash for which `is` holds.

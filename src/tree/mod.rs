@@ -57,13 +57,14 @@ pub use usage::{SessionScan, UsageScan};
 pub use view::NodeView;
 
 use crate::limits::DIGEST_LOG;
-use crate::types::{Owner, Zxid};
+use crate::types::{Owner, Zxid, mutant};
 use acl::AclTable;
 use node::ROOT;
 use owners::Owners;
 use quota::QuotaPaths;
 use snapshot::Snapshots;
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use store::Store;
 
 /// The node with the ensemble's configuration.
@@ -101,6 +102,8 @@ pub struct Tree {
     cfg: TreeConfig,
     store: Store,
     acls: AclTable,
+    /// See [`Tree::take_visited`].
+    visited: AtomicU64,
     owners: Owners,
     quotas: QuotaPaths,
     snapshots: Snapshots,
@@ -130,7 +133,8 @@ impl Tree {
     fn bare(cfg: TreeConfig) -> Tree {
         let mut tree = Tree {
             store: Store::new(cfg.hash_seed),
-            acls: AclTable::new(),
+            acls: AclTable::new(cfg.hash_seed),
+            visited: AtomicU64::new(0),
             owners: Owners::default(),
             quotas: QuotaPaths::default(),
             snapshots: Snapshots::default(),
@@ -241,7 +245,20 @@ impl Tree {
 
     /// Nodes whose ACL lets anybody change them, their children or the ACL itself.
     pub fn world_writable(&self) -> u64 {
+        if mutant::on("acls-counted-anew") {
+            self.note_visited(self.acls.len());
+            return self.acls.count_open_uses();
+        }
         self.acls.open_uses()
+    }
+
+    /// Entries that listings, scans and counts have looked at since the last call: writes waited for that.
+    pub fn take_visited(&self) -> u64 {
+        self.visited.swap(0, Relaxed)
+    }
+
+    fn note_visited(&self, entries: usize) {
+        self.visited.fetch_add(entries as u64, Relaxed);
     }
 
     /// Characters of paths and bytes of data (`approximate_data_size`). As in Java, what
@@ -286,6 +303,11 @@ impl Tree {
         let top = self.find_raw(path)?;
         if top == ROOT {
             return Some(self.store.live() - usize::from(!path.is_empty()));
+        }
+        if mutant::on("descendants-counted-anew") {
+            let children = self.store.children(top);
+            self.note_visited(children.len());
+            return Some(children.iter().map(|child| 1 + self.store.below(*child).znodes as usize).sum());
         }
         Some(self.store.below(top).znodes as usize)
     }

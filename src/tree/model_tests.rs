@@ -316,7 +316,7 @@ struct Fuzzy {
 impl Fuzzy {
     fn new(tree: &Tree) -> Fuzzy {
         let mut builder = TreeBuilder::new(CFG);
-        for (id, list) in tree.acls.iter() {
+        for (id, list) in tree.acls.slots().iter() {
             builder.acl(id, list.to_vec());
         }
         Fuzzy { builder, open: vec![String::new()] }

@@ -1,6 +1,6 @@
 //! A view of one moment, read in chunks beside traffic.
 //!
-//! [`Tree::begin_snapshot`] costs as much as the ACL table is long. From then on the
+//! [`Tree::begin_snapshot`] copies no node and no ACL. From then on the
 //! first change of a node that the snapshot has yet to write, keeps the node's image until it
 //! is written; a deleted node stays, out of the tree, as a zombie that its parent's list names; a
 //! node made later is recognised by its number.
@@ -14,16 +14,16 @@
 //!   are freed by a bounded number of steps with each transaction.
 
 use super::Tree;
-use super::acl::AclList;
+use super::acl::{AclList, AclSlots};
 use super::images::{Image, ImageData};
 use super::node::ROOT;
 use super::store::text;
 use crate::jute::Sink;
 use crate::txn::snapshot::{SnapshotNode, encode_end, encode_head, encode_node};
 use crate::types::{Zxid, mutant};
-use hashbrown::HashMap;
-use hashbrown::hash_map::IntoIter;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::collections::btree_map::IntoIter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -49,7 +49,7 @@ impl Written {
     }
 }
 
-/// One snapshot under way, on the tree's side.
+/// One snapshot under way, on the tree's side. Its maps are B-trees, because a hash table moves all entries when it grows.
 #[derive(Debug)]
 struct Active {
     identity: Arc<()>,
@@ -57,9 +57,9 @@ struct Active {
     barrier: u32,
     written: Written,
     /// Shared with the other snapshots of a moment when the node was the same.
-    images: Mutex<HashMap<u32, Arc<Image>>>,
+    images: Mutex<BTreeMap<u32, Arc<Image>>>,
     /// Deleted nodes by their parent's number.
-    zombies: HashMap<u32, Vec<u32>>,
+    zombies: BTreeMap<u32, Vec<u32>>,
 }
 
 impl Active {
@@ -84,7 +84,7 @@ pub(super) struct Snapshots {
     active: Vec<Active>,
     data: Mutex<ImageData>,
     /// How many snapshots need a zombie, where it is more than one.
-    shared: HashMap<u32, usize>,
+    shared: BTreeMap<u32, usize>,
     rests: Vec<Rest>,
 }
 
@@ -96,8 +96,7 @@ pub struct SnapshotCursor {
     identity: Arc<()>,
     zxid: Zxid,
     digest: Option<(Zxid, i64)>,
-    acls: Vec<(i64, AclList)>,
-    acl_ids: Vec<i64>,
+    acls: AclSlots,
     barrier: u32,
     levels: Vec<Level>,
     path: Vec<u8>,
@@ -134,16 +133,17 @@ impl SnapshotCursor {
     }
 
     /// The ACL table of that moment.
-    pub fn acls(&self) -> &[(i64, AclList)] {
-        &self.acls
+    pub fn acls(&self) -> impl Iterator<Item = (i64, &AclList)> {
+        self.acls.iter()
     }
 
     /// Appends what stands before the nodes: sessions (id, time-out in ms) and the ACL table.
     pub fn encode_head<S: Sink + ?Sized>(&self, sessions: &[(i64, i32)], out: &mut S) {
+        let mut acls: Vec<_> = self.acls().map(|(id, list)| (id, &**list)).collect();
         if mutant::on("snapshot-lacks-acl") {
-            return encode_head(sessions, self.acls.get(..1).unwrap_or(&[]), out);
+            acls.truncate(1);
         }
-        encode_head(sessions, &self.acls, out);
+        encode_head(sessions, &acls, out);
     }
 
     /// Nodes written so far.
@@ -168,15 +168,14 @@ impl Tree {
             barrier,
             written: Written::new(barrier),
             images: Mutex::default(),
-            zombies: HashMap::new(),
+            zombies: BTreeMap::new(),
         });
         let known = self.cfg.digest && self.last_zxid != Zxid::ZERO;
         SnapshotCursor {
             identity,
             zxid: self.last_zxid,
             digest: known.then_some((self.last_zxid, self.digest)),
-            acls: self.acls.iter().map(|(id, list)| (id, list.clone())).collect(),
-            acl_ids: self.acls.ids(),
+            acls: self.acls.slots().clone(),
             barrier,
             levels: Vec::new(),
             path: Vec::new(),
@@ -237,7 +236,7 @@ impl Tree {
         };
         let path = std::str::from_utf8(&cursor.path)
             .map_or_else(|_| text(cursor.path.clone()).into(), std::borrow::Cow::from);
-        let acl = cursor.acl_ids.get(slot as usize).copied().unwrap_or(super::OPEN_ACL_ID);
+        let acl = cursor.acls.id(slot);
         encode_node(&SnapshotNode { path: &path, data, acl, stat }, out);
         if let (Some(image), Some(kept)) = (image, &mut kept) {
             release(image, kept);

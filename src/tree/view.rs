@@ -5,7 +5,7 @@
 //! * Reading changes nothing and allocates nothing: many threads read one tree at once.
 
 use super::acl::AclList;
-use super::children::ChildNames;
+use super::children::{ChildNames, encode_names};
 use super::node::{Node, NodeId};
 use super::{Tree, TreeConfig};
 use crate::types::{Owner, Stat, StatPersisted, mutant};
@@ -100,7 +100,10 @@ impl<'a> NodeView<'a> {
     pub fn shared_names(&self, names: &mut Option<Arc<ChildNames>>, limit: usize) -> Option<Vec<Bytes>> {
         let store = &self.tree.store;
         let names = names.insert(store.listed.of(self.id));
-        names.make(store.children(self.id), |child| store.name(child), limit)
+        names.make(store.children(self.id), limit, |children| {
+            self.tree.note_visited(children.len());
+            encode_names(children, |child| store.name(child))
+        })
     }
 
     /// Number of its children.

@@ -103,6 +103,14 @@ pub const ALL: &[(&str, &str)] = &[
         "large-session-ends-at-once",
         "all ephemerals of a session go by one transaction, however many there are",
     ),
+    ("listing-at-once", "a long list of children is made under one hold of the tree"),
+    ("watches-go-at-once", "all watches of a closed connection are freed in one step"),
+    ("watches-go-before-election", "a member that loses its leader frees all watches before it votes"),
+    ("expiry-scan-at-once", "all containers and TTL nodes are scanned in one step"),
+    ("acls-counted-anew", "metrics go through all ACLs under the tree's lock"),
+    ("descendants-counted-anew", "getAllChildrenNumber goes through all children"),
+    ("log-searched-from-start", "a learner's place is found by reading the whole log segment"),
+    ("held-reads-at-once", "a follower answers all reads behind a write in one step"),
     ("digest-misloaded", "a snapshot is read with a wrong digest"),
 ];
 

@@ -82,6 +82,8 @@ pub struct Watches {
     round: u64,
     /// Watches of dead connections that every change takes out.
     pace: usize,
+    /// See [`Watches::take_swept`].
+    swept: u64,
 }
 
 impl Default for Watches {
@@ -107,6 +109,7 @@ impl Watches {
             state: FixedState::with_seed(seed),
             round: 0,
             pace: WATCHES_SWEPT_PER_CHANGE,
+            swept: 0,
         }
     }
 
@@ -173,6 +176,7 @@ impl Watches {
     pub fn sweep(&mut self, limit: usize) -> bool {
         for _ in 0..limit {
             let Some(&watcher) = self.dead.last() else { return false };
+            self.swept += 1;
             let taken = self.data.drop_first(&mut self.conns, watcher)
                 || self.child.drop_first(&mut self.conns, watcher);
             if !taken {
@@ -181,6 +185,11 @@ impl Watches {
             }
         }
         !self.dead.is_empty()
+    }
+
+    /// How many were swept since the last call.
+    pub fn take_swept(&mut self) -> u64 {
+        std::mem::take(&mut self.swept)
     }
 
     /// Tells every connection that watches for this change, once, in a fixed order, and

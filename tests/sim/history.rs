@@ -140,11 +140,10 @@ impl History {
             self.closed.entry(record.header.client_id).or_insert(next.zxid);
         }
         for (path, told) in touched {
-            let state = state(&self.tree, &path);
-            let list = self.paths.entry(path).or_default();
+            let list = self.paths.entry(path.clone()).or_default();
             match list.last_mut().filter(|v| v.zxid == next.zxid) {
-                Some(same) => (same.state, same.told) = (state, same.told | told),
-                None => list.push(Version { zxid: next.zxid, state, told }),
+                Some(same) => same.told |= told,
+                None => list.push(Version { zxid: next.zxid, state: state(&self.tree, &path), told }),
             }
         }
         self.log.push(next.clone());

@@ -16,6 +16,7 @@ mod acl;
 mod book;
 mod check;
 mod clients;
+mod crowds;
 mod damaged;
 #[path = "../crash/fates.rs"]
 mod fates;

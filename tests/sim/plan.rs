@@ -55,6 +55,8 @@ pub struct Shape {
     pub crowd: usize,
     /// Has its first session more ephemerals than one transaction may take away?
     pub large_session: bool,
+    /// Does its first session make more children, containers, ACLs, watches and log than one step may go through?
+    pub large_tables: bool,
 }
 
 impl Shape {
@@ -91,6 +93,7 @@ impl Shape {
             read_only: false,
             crowd: if seed % 25 == 24 { 300 } else { 0 },
             large_session: false,
+            large_tables: false,
         }
         .with_modes(&mut rng)
     }

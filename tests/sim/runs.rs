@@ -144,31 +144,6 @@ fn an_ensemble_without_faults_serves() {
     }
 }
 
-/// Sessions by the hundred fall silent together: they end while everybody else is served, by one leader.
-#[test]
-fn a_crowd_of_sessions_ends_without_an_election() {
-    for seed in 0..2 {
-        let mut plan = Plan { faults: Some(Vec::new()), length: 40 * SECOND, ..Plan::of(seed) };
-        (plan.shape.crowd, plan.shape.reconfigures) = (700, false);
-        (plan.shape.left, plan.shape.epoch_end) = (None, None);
-        let summary = run(&plan).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
-        assert!(summary.leaders == 1 && summary.expired >= 700, "seed {seed}: {summary:?}");
-        assert!(summary.longest_wait_ms < 1000, "seed {seed}: {summary:?}");
-    }
-}
-
-/// In even seeds its client closes it, in odd ones it expires.
-#[test]
-fn a_session_with_many_ephemerals_ends_in_portions() {
-    for seed in 0..2 {
-        let mut plan = Plan { faults: Some(Vec::new()), length: 40 * SECOND, ..Plan::of(seed) };
-        (plan.shape.crowd, plan.shape.large_session, plan.shape.reconfigures) = (2, true, false);
-        (plan.shape.left, plan.shape.epoch_end) = (None, None);
-        let summary = run(&plan).unwrap_or_else(|what| panic!("{what}"));
-        assert!(summary.leaders == 1 && summary.expired > seed, "{summary:?}");
-    }
-}
-
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     for seed in 0..6 {

@@ -6,6 +6,7 @@
 //! * A scenario is found by its seed, or else by one below [`SEEDS`], by one of the invariants it names.
 //! * Every defect stands in `types::mutant::ALL`.
 
+use crate::crowds::{crowds, large_session, large_tables, large_tables_and_a_lost_leader};
 use crate::heap::{MS, SECOND};
 use crate::plan::Plan;
 use crate::sites::two_sites;
@@ -150,19 +151,6 @@ pub fn is_back_before_it_is_missed(plan: &mut Plan) {
 pub fn calm(plan: &mut Plan) {
     plan.faults = Some(Vec::new());
     plan.shape.observers = plan.shape.observers.max(1);
-}
-
-/// A crowd of sessions ends together, and nothing else goes wrong.
-pub fn crowds(plan: &mut Plan) {
-    (plan.shape.crowd, plan.shape.reconfigures, plan.shape.left, plan.shape.epoch_end) =
-        (700, false, None, None);
-    (plan.faults, plan.length) = (Some(Vec::new()), 40 * SECOND);
-}
-
-/// One session of a crowd has many ephemerals.
-pub fn large_session(plan: &mut Plan) {
-    crowds(plan);
-    (plan.shape.crowd, plan.shape.large_session) = (2, true);
 }
 
 /// Whatever a history that is not everybody's breaks first.
@@ -334,6 +322,32 @@ pub const ALL: &[Scenario] = &[
     .shaped(crowds),
     row("a session with many ephemerals ends in one step", "large-session-ends-at-once", &["I15"], 0)
         .shaped(large_session),
+    row("a long list of children is made under one hold of the tree", "listing-at-once", &["I15"], 0)
+        .shaped(large_tables),
+    row("all watches of a closed connection are freed in one step", "watches-go-at-once", &["I15"], 0)
+        .shaped(large_tables),
+    row(
+        "a member that loses its leader frees all watches before it votes",
+        "watches-go-before-election",
+        &["I15"],
+        0,
+    )
+    .shaped(large_tables_and_a_lost_leader),
+    row("all containers and TTL nodes are scanned in one step", "expiry-scan-at-once", &["I15"], 0)
+        .shaped(large_tables),
+    row("metrics go through all ACLs under the tree's lock", "acls-counted-anew", &["I15"], 0)
+        .shaped(large_tables),
+    row("getAllChildrenNumber goes through all children", "descendants-counted-anew", &["I15"], 0)
+        .shaped(large_tables),
+    row(
+        "a learner's place is found by reading the whole log segment",
+        "log-searched-from-start",
+        &["I15"],
+        0,
+    )
+    .shaped(large_tables),
+    row("a follower answers all reads behind a write in one step", "held-reads-at-once", &["I15"], 0)
+        .shaped(large_tables),
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
     row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 11)
         .shaped(two_sites),

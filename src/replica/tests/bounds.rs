@@ -132,6 +132,8 @@ fn large_requests_under_way_are_bounded_by_their_bytes() {
     w.send(&conns[0], 1, OpCode::SetData, &set(&data));
     assert!(full(&w));
     w.sync();
+    assert!(w.node.is_behind(), "so much data is more than a step");
+    w.node.finish(w.now);
     assert!(!full(&w), "answers make room");
     for _ in 0..3 {
         w.send(&conns[1], 1, OpCode::SetData, &set(&data));

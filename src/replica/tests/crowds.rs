@@ -67,6 +67,43 @@ fn a_learner_that_is_behind_answers_a_sync_later_and_stops_where_a_snapshot_begi
 }
 
 #[test]
+fn reads_behind_a_write_leave_in_steps_after_commits_of_others_and_before_their_next_write() {
+    let mut e = Ensemble::plain(2);
+    let (other, c) = (e.connect(0), e.connect(1));
+    let last = 6 * STEP_WORK as i32;
+    e.send(1, &c, 0, OpCode::Create, &create("/a", 0));
+    assert!(e.up(1));
+    e.send(0, &other, 1, OpCode::Create, &create("/other", 0));
+    (1..last).for_each(|xid| e.send(1, &c, xid, OpCode::GetData, &get("/a", false)));
+    e.send(1, &c, last, OpCode::Delete, &Request::Delete { path: "/a".into(), version: -1 });
+    assert!(e.up(1));
+    while e.down(1) {}
+    let all = e.leader().node.last_proposed();
+    let w = &mut e.members[1];
+    w.node.handle_committed(all, w.now);
+    let mut answers = headers(&w.frames(&c));
+    assert!(answers.len() as u64 <= STEP_WORK);
+    for _ in 0..8 {
+        w.node.handle_timeout(w.now);
+        let step = headers(&w.frames(&c));
+        assert!(step.len() as u64 <= 2 * STEP_WORK && w.shared.store().tree.find("/other").is_some());
+        answers.extend(step);
+    }
+    assert!(answers.into_iter().eq((0..=last).map(|xid| (xid, 0))) && !w.node.is_behind());
+}
+
+#[test]
+fn few_long_multis_are_under_way_at_a_time() {
+    let mut w = World::plain();
+    let c = w.connect();
+    (0..16).for_each(|xid| assert!(w.send(&c, xid, OpCode::Multi, &much())));
+    assert!(w.shared.is_full(usize::MAX));
+    w.sync();
+    w.node.finish(w.now);
+    assert!(!w.shared.is_full(usize::MAX));
+}
+
+#[test]
 fn the_end_of_a_long_log_is_taken_in_steps() {
     let mut w = World::member(1, |_| {});
     w.node.lead(1, w.now);

@@ -10,7 +10,7 @@
 //! * A place is a hint: whoever reads from it checks that its record is there ([`super::read::SegmentReader::near`]).
 
 use crate::limits::LOG_INDEX_BYTES;
-use crate::types::Zxid;
+use crate::types::{Zxid, mutant};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl LogIndex {
     /// The last place at or before `zxid` in the segment named `segment`.
     pub fn find(&self, segment: Zxid, zxid: Zxid) -> Option<Place> {
         let segments = self.0.lock();
-        let places = segments.get(&segment)?;
+        let places = segments.get(&segment).filter(|_| !mutant::on("log-searched-from-start"))?;
         let behind = places.partition_point(|p| p.zxid <= zxid);
         places.get(behind.checked_sub(1)?).copied()
     }

@@ -11,8 +11,8 @@ use crate::world::Event;
 use oxkeeper::jute::Writer;
 use oxkeeper::proto::{ConnectRequest, CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::replica::member::MemberInput;
-use oxkeeper::replica::{Accepted, Conn, Input, Wake, accept};
-use oxkeeper::types::{Acl, ConnId};
+use oxkeeper::replica::{Accepted, Conn, Input, Wake, accept, prepare};
+use oxkeeper::types::{Acl, ConnId, Id};
 use std::sync::Arc;
 
 /// When it connects.
@@ -25,6 +25,11 @@ const EPHEMERALS: usize = 5;
 const REQUESTS_OF_FIRST: usize = 9;
 /// Ephemerals of each of them.
 const EPHEMERALS_OF_FIRST: usize = 500;
+
+/// Entries of each large table, and how many of them one request makes.
+const TABLE: usize = 10_000;
+const TABLE_AT_ONCE: usize = 200;
+const CONTAINER: i32 = 4;
 
 /// Its connections, and how far it is.
 #[derive(Default)]
@@ -44,7 +49,7 @@ impl Wake for NoWake {
 impl World {
     /// It connects, makes its ephemerals, and is gone without a word.
     pub(super) fn crowd(&mut self) {
-        let who = if self.crowd.step == 0 { self.book.leader() } else { Some(self.crowd.who) };
+        let who = if self.crowd.step == 0 { self.member_of_crowd() } else { Some(self.crowd.who) };
         if let Some(until) = who.map(|who| self.machines[who].paused).filter(|until| *until > self.heap.now())
         {
             return self.heap.at(until, Event::Crowd);
@@ -61,8 +66,13 @@ impl World {
         self.heap.after(SECOND, Event::Crowd);
     }
 
+    fn member_of_crowd(&self) -> Option<usize> {
+        let behind_leader = usize::from(self.plan.shape.large_tables);
+        self.book.leader().map(|leader| (leader + behind_leader) % self.machines.len())
+    }
+
     fn crowd_connects(&mut self) {
-        let Some(who) = self.book.leader() else { return };
+        let Some(who) = self.member_of_crowd() else { return };
         (self.crowd.who, self.crowd.life) = (who, self.machines[who].life);
         let peer = "10.2.0.1:5000".parse().expect("an address");
         let request = ConnectRequest {
@@ -97,9 +107,42 @@ impl World {
                 self.crowd_sends(&first, &creates(2 + n as i32, &format!("/first-{n}"), EPHEMERALS_OF_FIRST));
             }
         }
+        self.crowd_fills_tables();
+    }
+
+    fn owner_of_tables(&self) -> Option<Arc<Conn>> {
+        self.crowd.conns.first().cloned().filter(|_| self.plan.shape.large_tables)
+    }
+
+    fn crowd_fills_tables(&mut self) {
+        let Some(conn) = self.owner_of_tables() else { return };
+        for n in 0..TABLE {
+            let watch = Request::Exists { path: format!("/absent-{n}").into(), watch: true };
+            self.crowd_sends(&conn, &frame(1, OpCode::Exists, &watch));
+        }
+        self.crowd_sends(&conn, &containers(2, ["/table".to_owned()]));
+        for first in (0..TABLE).step_by(TABLE_AT_ONCE) {
+            self.crowd_sends(
+                &conn,
+                &containers(3 + first as i32, (first..first + TABLE_AT_ONCE).map(|n| format!("/table/{n}"))),
+            );
+        }
+    }
+
+    /// It lists and counts the children, and the member is asked for its metrics.
+    fn crowd_reads_tables(&mut self) {
+        let Some(conn) = self.owner_of_tables() else { return };
+        let list = Request::GetChildren { path: "/table".into(), watch: false, with_stat: false };
+        self.crowd_sends(&conn, &frame(1, OpCode::GetChildren, &list));
+        let count = Request::GetAllChildrenNumber { path: "/table".into() };
+        self.crowd_sends(&conn, &frame(1, OpCode::GetAllChildrenNumber, &count));
+        if let Some(process) = &self.machines[self.crowd.who].process {
+            assert!(process.shared.store().tree.world_writable() >= TABLE as u64, "the tables were filled");
+        }
     }
 
     fn crowd_leaves(&mut self) {
+        self.crowd_reads_tables();
         let closes = self.plan.shape.large_session && self.plan.seed.is_multiple_of(2);
         if let Some(first) = self.crowd.conns.first().cloned().filter(|_| closes) {
             self.crowd_sends(&first, &frame(100, OpCode::CloseSession, &Request::CloseSession));
@@ -113,6 +156,9 @@ impl World {
         let who = self.crowd.who;
         let now = self.now(who);
         let Some(shared) = self.machines[who].process.as_ref().map(|p| p.shared.clone()) else { return };
+        while !prepare(&shared, conn, body) {
+            self.drain(who);
+        }
         if let Accepted::ToCore(input) = accept(&shared, conn, body, now.mono, now, false) {
             self.tell(who, MemberInput::Client(input));
         }
@@ -139,6 +185,22 @@ fn creates(xid: i32, path: &str, count: usize) -> Vec<u8> {
         MultiOp { op: OpCode::Create, request }
     };
     frame(xid, OpCode::Multi, &Request::Multi((0..count).map(create).collect()))
+}
+
+/// A request for containers, each with an ACL of its own.
+fn containers(xid: i32, paths: impl IntoIterator<Item = String>) -> Vec<u8> {
+    let create = |path: String| {
+        let own = Acl { id: Id::new("digest", format!("{path}:x")), ..Acl::open() };
+        let request = Request::Create {
+            kind: CreateKind::Container,
+            path: path.into(),
+            data: Some(&[0; 500]),
+            acl: vec![Acl::open(), own],
+            flags: CONTAINER,
+        };
+        MultiOp { op: OpCode::CreateContainer, request }
+    };
+    frame(xid, OpCode::Multi, &Request::Multi(paths.into_iter().map(create).collect()))
 }
 
 fn frame(xid: i32, op: OpCode, request: &Request<'_>) -> Vec<u8> {

@@ -20,6 +20,9 @@ use std::hash::Hash;
 /// Bytes of a snapshot that are written at a time.
 const CHUNK: usize = 8 << 10;
 
+/// Bytes that the search for a learner's place may read.
+const LONGEST_SEARCH: u64 = 4 << 20;
+
 impl World {
     /// A wish for the disk goes to the log thread.
     pub(super) fn hand_over(&mut self, who: Who, op: DiskOp) {
@@ -74,9 +77,14 @@ impl World {
 
     /// The log thread carries out what was handed over.
     pub(super) fn work(&mut self, who: Who) {
-        let Some(p) = &mut self.machines[who].process else { return };
+        let machine = &mut self.machines[who];
+        let Some(p) = &mut machine.process else { return };
         let mut ops = std::mem::take(&mut p.queue);
+        let searches = ops.iter().filter(|op| matches!(op, DiskOp::Find { .. })).count() as u64;
+        let before = machine.disk.bytes_read();
         let done = p.worker.handle(&mut ops);
+        let read = (machine.disk.bytes_read() - before).checked_div(searches).unwrap_or(0);
+        assert!(read <= LONGEST_SEARCH, "I15: {} reads {read} bytes for a learner's place", id(who));
         self.carried_out(who, done);
     }
 

@@ -75,6 +75,8 @@ pub struct Process {
     pub work: u64,
     /// Units up to the end of its last step.
     pub stepped: u64,
+    /// Entries of tables that it has gone through.
+    visited: u64,
 }
 
 /// An end of a connection between members.
@@ -130,6 +132,10 @@ const UNIT: Time = MS / 100;
 
 /// Units of the longest step that an input may cause: its own, and the one transaction that reaches the bound.
 const LONGEST_STEP: u64 = 4 * STEP_WORK;
+
+/// Entries of tables that one step may go through, and how many of them cost a unit.
+const MOST_VISITED: u64 = 8192;
+const VISITS_A_UNIT: u64 = 10;
 
 /// The longest step that the ways of messages hide.
 const STEP_FELT: Time = 10 * MS;
@@ -227,6 +233,7 @@ impl World {
             timer: Time::MAX,
             work: 0,
             stepped: 0,
+            visited: 0,
         });
         let life = machine.life;
         self.heap.after(TICK, Event::Look { who, life });
@@ -325,7 +332,10 @@ impl World {
         let (now, life) = (self.heap.now(), self.machines[who].life);
         let machine = &mut self.machines[who];
         let Some(p) = &mut machine.process else { return false };
-        let done = p.member.node().work_done();
+        let visited = p.shared.take_visited();
+        assert!(visited <= MOST_VISITED, "I15: {} goes through {visited} entries in one step", id(who));
+        p.visited += visited;
+        let done = p.member.node().work_done() + p.visited / VISITS_A_UNIT;
         let step = done - std::mem::replace(&mut p.stepped, done);
         assert!(step <= LONGEST_STEP, "I15: {} works {step} units in one step", id(who));
         let spent = (done - p.work) * UNIT;

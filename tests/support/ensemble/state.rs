@@ -73,7 +73,7 @@ impl State {
         let mut tree = start.recovered.tree;
         let mut cursor = tree.begin_snapshot();
         let acls: BTreeMap<i64, String> =
-            cursor.acls().iter().map(|(id, list)| (*id, format!("{:?}", &list[..]))).collect();
+            cursor.acls().map(|(id, list)| (id, format!("{:?}", &list[..]))).collect();
         let mut bytes = Vec::new();
         while tree.snapshot_chunk(&mut cursor, usize::MAX, &mut bytes) {}
         tree.end_snapshot(cursor);

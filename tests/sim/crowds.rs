@@ -1,0 +1,66 @@
+//! Worlds in which clients hold or ask for more than one step may do.
+
+use crate::faults::{Fault, What};
+use crate::heap::{MS, SECOND};
+use crate::outcome::Summary;
+use crate::plan::Plan;
+use crate::runs::run;
+
+/// A crowd of sessions ends together, and nothing else goes wrong.
+pub fn crowds(plan: &mut Plan) {
+    (plan.shape.crowd, plan.shape.reconfigures, plan.shape.left, plan.shape.epoch_end) =
+        (700, false, None, None);
+    (plan.faults, plan.length) = (Some(Vec::new()), 40 * SECOND);
+}
+
+/// One session of a crowd has many ephemerals.
+pub fn large_session(plan: &mut Plan) {
+    crowds(plan);
+    (plan.shape.crowd, plan.shape.large_session) = (2, true);
+}
+
+/// A follower's client fills every table, and that member misses the end of the long log afterwards.
+pub fn large_tables(plan: &mut Plan) {
+    crowds(plan);
+    let shape = &mut plan.shape;
+    (shape.voters, shape.observers, shape.crowd, shape.large_tables) = (3, 0, 1, true);
+    (shape.window, shape.snap_count, shape.local, shape.read_only) = (5, 100_000, false, false);
+    let what = What::Crash { who: 0, op: None };
+    plan.faults = Some(vec![Fault { at: 26 * SECOND, lasts: 3 * SECOND, what }]);
+}
+
+/// The leader dies while that client has its watches.
+pub fn large_tables_and_a_lost_leader(plan: &mut Plan) {
+    large_tables(plan);
+    plan.faults = Some(vec![Fault { at: 21_900 * MS, lasts: 3 * SECOND, what: What::CrashLeader }]);
+}
+
+fn summary_of(seed: u64, shape: fn(&mut Plan)) -> Summary {
+    let mut plan = Plan::of(seed);
+    shape(&mut plan);
+    run(&plan).unwrap_or_else(|what| panic!("seed {seed}: {what}"))
+}
+
+#[test]
+fn a_crowd_of_sessions_ends_without_an_election() {
+    for seed in 0..2 {
+        let summary = summary_of(seed, crowds);
+        assert!(summary.leaders == 1 && summary.expired >= 700, "seed {seed}: {summary:?}");
+        assert!(summary.longest_wait_ms < 1000, "seed {seed}: {summary:?}");
+    }
+}
+
+/// In even seeds its client closes it, in odd ones it expires.
+#[test]
+fn a_session_with_many_ephemerals_ends_in_portions() {
+    for seed in 0..2 {
+        let summary = summary_of(seed, large_session);
+        assert!(summary.leaders == 1 && summary.expired > seed, "{summary:?}");
+    }
+}
+
+#[test]
+fn large_tables_are_gone_through_in_bounded_steps() {
+    assert_eq!(summary_of(0, large_tables).leaders, 1);
+    assert_eq!(summary_of(0, large_tables_and_a_lost_leader).leaders, 2);
+}
