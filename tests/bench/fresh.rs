@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::rows::Seen;
-use crate::servers::Programs;
+use crate::servers::{Kind, Programs};
 use crate::support::ports;
 use crate::tree::Results;
 
@@ -23,13 +23,13 @@ const HELPS: usize = 100;
 const SILENCE: Duration = Duration::from_secs(20);
 
 /// Runs the rows that `wanted` selects.
-pub fn run(programs: &Programs, wanted: &dyn Fn(&str) -> bool) -> io::Result<Results> {
+pub fn run(programs: &Programs, kind: Kind, wanted: &dyn Fn(&str) -> bool) -> io::Result<Results> {
     let mut results = Vec::new();
     if wanted("ready") {
-        results.push(("ready", times(STARTS, || ready(programs))?));
+        results.push(("ready", times(STARTS, || ready(programs, kind))?));
     }
     if wanted("help") {
-        results.push(("help", times(HELPS, || help(programs))?));
+        results.push(("help", times(HELPS, || help(programs, kind))?));
     }
     Ok(results)
 }
@@ -41,7 +41,7 @@ fn times(count: usize, once: impl Fn() -> io::Result<Duration>) -> io::Result<Se
 }
 
 /// From the start of a server's process to its `READY=1`.
-fn ready(programs: &Programs) -> io::Result<Duration> {
+fn ready(programs: &Programs, kind: Kind) -> io::Result<Duration> {
     let home = tempfile::tempdir_in(&programs.base)?;
     // The name of a socket is short, which that of the data need not be.
     let place = tempfile::tempdir()?;
@@ -51,7 +51,7 @@ fn ready(programs: &Programs) -> io::Result<Duration> {
     let (config, data) = (home.path().join("zoo.cfg"), home.path().join("data"));
     let port = ports::free();
     fs::write(&config, format!("dataDir={}\nclientPort={port}\nadmin.enableServer=false\n", data.display()))?;
-    let mut command = Command::new(&programs.oxkeeper);
+    let mut command = Command::new(programs.binary(kind));
     command.arg("serve").arg(&config).env("NOTIFY_SOCKET", &socket);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let begun = Instant::now();
@@ -76,8 +76,8 @@ fn told(manager: &UnixDatagram) -> io::Result<()> {
 }
 
 /// From the start of `oxkeeper --help` to its end.
-fn help(programs: &Programs) -> io::Result<Duration> {
-    let mut command = Command::new(&programs.oxkeeper);
+fn help(programs: &Programs, kind: Kind) -> io::Result<Duration> {
+    let mut command = Command::new(programs.binary(kind));
     command.arg("--help").stdin(Stdio::null()).stdout(Stdio::null());
     let begun = Instant::now();
     let status = command.status()?;

@@ -119,11 +119,12 @@ pub const ROWS: &[Row] = &[
     other("flood", "get at 2,000/s in a flood, p99 over calm", "times", Judge::Absolute(2.0), Group::Flood),
     other(
         "greedy",
-        "get at 2,000/s beside a client at ten times its limit, p99 over calm",
+        "get beside 50 kB writes at ten times their limit, p99 over calm",
         "times",
         Judge::Absolute(1.3),
         Group::Greedy,
     ),
+    other("greedy-small", "the same beside writes of 1 kB", "times", Judge::Absolute(1.3), Group::Greedy),
     trio_cpu("3-set", "three servers: set 100 B, pipelined", 1.0 / 5.0),
     trio_cpu("3-create", "three servers: create 100 B, pipelined", 1.0 / 5.0),
     trio("3-sync", "three servers: 16 synchronous sessions, a set", "µs", Judge::Ratio(1.0 / 2.0)),

@@ -90,7 +90,12 @@ fn main() -> ExitCode {
             Err(_) => Err(io::Error::other("--floor needs a port")),
         },
         ["--crowd", plain, tls, token] => secure::crowd(plain, tls, Path::new(token)),
-        ["--greedy", address, rate, size] => greedy::greedy(address, rate, size),
+        ["--greedy", address, rate, size, principal, keytab] => greedy::greedy(
+            address,
+            rate,
+            size,
+            &secure::Clients::with_keytab(keytab.into(), principal.to_string()),
+        ),
         ["--awake"] => {
             alone::stay_awake();
             Ok(())
@@ -210,7 +215,8 @@ impl Options {
     /// spread where a run is short.
     fn order(&self, group: Group) -> Vec<Kind> {
         let runs = match group {
-            Group::Grown | Group::Backup => 1,
+            Group::Greedy => 1,
+            Group::Grown | Group::Backup if self.before.is_none() => 1,
             _ => self.runs(),
         };
         let mut order = Vec::new();
@@ -225,7 +231,7 @@ impl Options {
         }
         order.retain(|k| *k != Kind::Floor || !matches!(group, Group::Secure | Group::Flood | Group::Trio));
         order.retain(|k| matches!(k, Kind::Before | Kind::Oxkeeper) || group != Group::Backup);
-        order.retain(|k| *k == Kind::Oxkeeper || group != Group::Greedy);
+        order.retain(|k| group != Group::Greedy || *k == Kind::Oxkeeper && self.before.is_none());
         order.retain(|k| self.kinds.contains(k));
         order
     }
@@ -321,7 +327,7 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
         _ => None,
     };
     let place = match group {
-        Group::Secure | Group::Flood => Some(secure::Place::new()?),
+        Group::Secure | Group::Flood | Group::Greedy => Some(secure::Place::new()?),
         _ => None,
     };
     for kind in options.order(group) {
@@ -346,8 +352,11 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
                     .map(|seen| add_wanted(options, kind, vec![("flood", seen)], results)),
                 None => Ok(()),
             },
-            (Group::Greedy, _) => greedy::run(programs, kind, options.quick)
-                .map(|seen| add_wanted(options, kind, vec![("greedy", seen)], results)),
+            (Group::Greedy, _) => match &place {
+                Some(place) => greedy::run(programs, place, options.quick, &|id| options.wants(id))
+                    .map(|found| add_wanted(options, kind, found, results)),
+                None => Ok(()),
+            },
             (Group::Trio, _) => trio::run(programs, kind, &pace, &|id| options.wants(id))
                 .map(|found| add_wanted(options, kind, found, results)),
             _ => {
@@ -411,8 +420,8 @@ fn idle_group(
     pace: &Pace,
     results: &mut Results,
 ) -> io::Result<()> {
-    if kind == Kind::Oxkeeper {
-        add_wanted(options, kind, fresh::run(programs, &|id| options.wants(id))?, results);
+    if matches!(kind, Kind::Oxkeeper | Kind::Before) {
+        add_wanted(options, kind, fresh::run(programs, kind, &|id| options.wants(id))?, results);
     }
     if !options.wants("idle") {
         return Ok(());

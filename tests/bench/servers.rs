@@ -75,6 +75,11 @@ const LOGBACK: &str = "<configuration><appender name=\"C\" class=\"ch.qos.logbac
     <root level=\"INFO\"><appender-ref ref=\"C\"/></root></configuration>\n";
 
 impl Programs {
+    /// The build of Oxkeeper that `kind` means.
+    pub fn binary(&self, kind: Kind) -> &Path {
+        self.before.as_ref().filter(|_| kind == Kind::Before).unwrap_or(&self.oxkeeper)
+    }
+
     /// Finds the Java server: the cache that the set-up script fills first, then
     /// Debian's package.
     pub fn find(oxkeeper: PathBuf, base: PathBuf) -> io::Result<Self> {
@@ -179,8 +184,7 @@ pub fn command(
             c
         }
         Kind::Oxkeeper | Kind::Before => {
-            let earlier = programs.before.as_ref().filter(|_| kind == Kind::Before);
-            let mut c = Command::new(earlier.unwrap_or(&programs.oxkeeper));
+            let mut c = Command::new(programs.binary(kind));
             c.arg("serve").arg(config);
             c
         }

@@ -16,6 +16,10 @@ use std::io::{self, Read};
 pub mod op {
     /// `create`
     pub const CREATE: i32 = 1;
+    /// `createTTL`.
+    pub const CREATE_TTL: i32 = 21;
+    /// `getAllChildrenNumber`.
+    pub const ALL_CHILDREN_NUMBER: i32 = 104;
     /// `delete`
     pub const DELETE: i32 = 2;
     /// `exists`

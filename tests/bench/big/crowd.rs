@@ -2,16 +2,16 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, connect, socket_with};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::session::Session;
-use crate::wire;
 
 /// Connections that leave from one loopback address.
-const PER_ADDRESS: usize = 20_000;
+const PER_ADDRESS: usize = 5000;
 /// Threads that open sessions.
 const HANDS: usize = 16;
 /// Read buffer of a session that only sees small frames.
@@ -35,9 +35,10 @@ pub fn most() -> usize {
     usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(2000)
 }
 
-/// A connection whose local address depends on `n`.
-fn dial(address: SocketAddr, n: usize) -> io::Result<TcpStream> {
-    let from = Ipv4Addr::new(127, 0, 1, u8::try_from(1 + n / PER_ADDRESS).unwrap_or(u8::MAX));
+/// A connection from the loopback address whose turn it is: closed ones keep their ports for a minute.
+fn dial(address: SocketAddr) -> io::Result<TcpStream> {
+    static DIALED: AtomicUsize = AtomicUsize::new(0);
+    let from = Ipv4Addr::new(127, 0, 1, 1 + (DIALED.fetch_add(1, Relaxed) / PER_ADDRESS % 250) as u8);
     let fd = socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
     bind(&fd, &SocketAddr::from((from, 0)))?;
     connect(&fd, &address)?;
@@ -62,7 +63,7 @@ pub fn open(
                     for n in numbers {
                         let address =
                             addresses.get(n % addresses.len().max(1)).ok_or(io::ErrorKind::NotFound)?;
-                        let mut session = Session::begin(dial(*address, n)?, SMALL, timeout_ms)?;
+                        let mut session = Session::begin(dial(*address)?, SMALL, timeout_ms)?;
                         first(n, &mut session)?;
                         sessions.push(session);
                     }
@@ -76,12 +77,6 @@ pub fn open(
         Ok(())
     })?;
     Ok(all)
-}
-
-/// Every session is heard now, so that all of them run out together.
-pub fn ping(crowd: &mut [Session]) -> io::Result<()> {
-    let ping = wire::ping();
-    crowd.iter_mut().try_for_each(|session| session.stream.write_all(&ping))
 }
 
 /// Sends one request and reads the answer without keeping it; its length.

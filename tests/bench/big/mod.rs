@@ -2,16 +2,21 @@
 //!
 //! Each event runs on a fresh ensemble. A client of a follower writes all the time, and idle sessions send
 //! pings: the table shows the longest time without an acknowledged write, how often the epoch changed, how
-//! many idle sessions were lost, and the longest steps of Oxkeeper's members since their start.
+//! many idle sessions were lost, and the longest steps of Oxkeeper's members since their start, by the clock and
+//! in processor time: members and clients share the processors.
 //!
 //! # Invariants
 //!
 //! * An event that could not be measured is a row that says why.
 //! * Whatever is waited for has a limit.
 
-pub mod crowd;
+mod clients;
+mod crowd;
 mod events;
+mod log;
 mod probe;
+mod scene;
+mod tree;
 
 use std::io;
 use std::path::PathBuf;
@@ -21,6 +26,7 @@ use crate::servers::{Kind, Programs};
 use crate::trio::members::Trio;
 use events::{EVENTS, Event};
 use probe::Probe;
+use scene::Scene;
 
 const HELP: &str = "\
 usage: cargo bench --bench bench -- big [options] [events]
@@ -32,28 +38,6 @@ usage: cargo bench --bench bench -- big [options] [events]
   --oxkeeper FILE the server under test (default: the one cargo has just built)
   --dir D         where data directories are made (default: below target/)
 ";
-
-/// What an event showed.
-#[derive(Default)]
-pub struct Outcome {
-    /// What else is to be told, such as bytes a watch.
-    pub notes: Vec<String>,
-}
-
-/// What an event works with.
-pub struct Scene<'a> {
-    /// The ensemble.
-    pub trio: &'a mut Trio,
-    /// How many times the usual size.
-    pub times: f64,
-}
-
-impl Scene<'_> {
-    /// So many, at this size.
-    pub fn count(&self, usual: usize) -> usize {
-        ((usual as f64 * self.times) as usize).max(1)
-    }
-}
 
 struct Options {
     events: Vec<&'static Event>,
@@ -98,7 +82,11 @@ pub fn run(args: &[&str], oxkeeper: PathBuf, dir: PathBuf) -> io::Result<()> {
 }
 
 fn measure(programs: &Programs, kind: Kind, event: &Event, times: f64) -> io::Result<()> {
-    let mut trio = Trio::start_with(programs, kind, None, event.config)?;
+    let znodes = (event.znodes as f64 * times) as u64;
+    let seed = (znodes > 0).then(|| crate::tree::write_seed(&programs.base, znodes)).transpose()?;
+    let trio = Trio::start_with(programs, kind, seed.as_deref(), event.config);
+    seed.map_or(Ok(()), std::fs::remove_file)?;
+    let mut trio = trio?;
     let mut scene = Scene { trio: &mut trio, times };
     let state = (event.prepare)(&mut scene)?;
     let leader = scene.trio.leader()?;

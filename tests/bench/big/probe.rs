@@ -4,7 +4,6 @@
 //!
 //! * A session counts as lost only if a server says so: a closed connection is opened again with the same session.
 
-use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
@@ -12,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use super::scene::NODE_EXISTS;
 use crate::scrape;
 use crate::session::Session;
 use crate::wire;
@@ -24,7 +24,6 @@ const IDLE_TIMEOUT: i32 = 20_000;
 const PING_EVERY: Duration = Duration::from_secs(5);
 /// How long a lost connection may take to come back.
 const BACK: Duration = Duration::from_secs(60);
-const NODE_EXISTS: i32 = -110;
 
 /// What the clients saw.
 pub struct Seen {
@@ -212,24 +211,18 @@ pub fn figure(address: SocketAddr, name: &str) -> io::Result<f64> {
     value.ok_or_else(|| io::Error::other(format!("mntr does not say {name}")))
 }
 
-/// The three kinds of steps that took longest at any of these metrics ports, but for the disk's own time.
+/// The longest steps of core, log and links at those of these metrics ports that answer, but for the disk's own time.
 pub fn longest_steps(ports: &[u16]) -> Option<String> {
-    let mut longest: BTreeMap<String, f64> = BTreeMap::new();
-    for port in ports {
-        let page = scrape::page(SocketAddr::from(([127, 0, 0, 1], *port)), "identity").ok()?;
-        for line in String::from_utf8_lossy(&page)
-            .lines()
-            .filter_map(|line| line.strip_prefix("oxkeeper_longest_step_seconds{step=\""))
-        {
-            let (step, seconds) = line.split_once("\"} ")?;
-            let seconds: f64 = seconds.parse().ok()?;
-            let most = longest.entry(step.to_owned()).or_default();
-            *most = most.max(seconds);
-        }
-    }
-    longest.remove("disk_sync");
-    let mut steps: Vec<(String, f64)> = longest.into_iter().collect();
-    steps.sort_by(|a, b| b.1.total_cmp(&a.1));
-    let named = steps.iter().take(3).map(|(step, seconds)| format!("{step} {:.1} ms", seconds * 1e3));
-    (!steps.is_empty()).then(|| format!("longest steps: {}", named.collect::<Vec<_>>().join(", ")))
+    let page = |port: &u16| scrape::page(SocketAddr::from(([127, 0, 0, 1], *port)), "identity").ok();
+    let pages = String::from_utf8(ports.iter().filter_map(page).flatten().collect()).ok()?;
+    let longest = |series: &str, thread: &str| {
+        let name = format!("oxkeeper_longest_step_{series}{{step=\"{thread}_");
+        let samples = pages.lines().filter_map(|line| line.strip_prefix(&name)?.split_once("\"} "));
+        let seconds = samples.filter(|(step, _)| *step != "sync").filter_map(|(_, s)| s.parse().ok());
+        seconds.reduce(f64::max).map(|seconds| seconds * 1e3)
+    };
+    let of = |thread| {
+        Some(format!("{thread} {:.0} ({:.1})", longest("seconds", thread)?, longest("cpu_seconds", thread)?))
+    };
+    Some(format!("longest steps, ms (CPU): {}, {}, {}", of("core")?, of("disk")?, of("link")?))
 }

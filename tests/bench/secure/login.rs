@@ -6,6 +6,7 @@
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use oxkeeper::auth::sasl::Refusal;
 use oxkeeper::kerberos::digest_md5::CLIENTS;
@@ -24,10 +25,14 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// With the keytab of the place. As Java's clients do, they do not ask the server to prove itself.
+    /// With the keytab of the place.
     pub fn new(place: &Place) -> Self {
-        let credentials =
-            Credentials::Keytab { path: place.client_keytab.clone(), principal: place.client() };
+        Self::with_keytab(place.client_keytab.clone(), place.client())
+    }
+
+    /// As Java's clients do, they do not ask the server to prove itself.
+    pub fn with_keytab(path: PathBuf, principal: String) -> Self {
+        let credentials = Credentials::Keytab { path, principal };
         let service = ServiceRule { canonicalize: false, ..ServiceRule::default() };
         let outward = Outward { credentials, service, names: CLIENTS, mutual: false, fips: None };
         Self { initiator: Initiator::new(outward) }

@@ -30,6 +30,7 @@ use crate::tree::Results;
 
 pub use crowd::crowd;
 pub use flood::flood;
+pub use login::Clients;
 pub use place::Place;
 
 /// Clients that do one thing after the other.

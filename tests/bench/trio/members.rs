@@ -40,7 +40,7 @@ pub struct Trio {
 }
 
 impl Trio {
-    /// Starts three servers of `kind`, on copies of the snapshot `seed` if there is one, and waits until all serve.
+    /// Starts three servers of `kind`, on the snapshot `seed` if there is one, and waits until all serve.
     pub fn start(programs: &Programs, kind: Kind, seed: Option<&Path>) -> io::Result<Trio> {
         Trio::start_with(programs, kind, seed, "")
     }
@@ -80,9 +80,7 @@ impl Trio {
         fs::create_dir_all(data.join("version-2"))?;
         fs::write(data.join("myid"), n.to_string())?;
         if let Some(seed) = seed {
-            let copy = data.join("version-2").join(seed.file_name().unwrap_or_default());
-            fs::copy(seed, &copy)?;
-            File::open(&copy)?.sync_all()?;
+            fs::hard_link(seed, data.join("version-2").join(seed.file_name().unwrap_or_default()))?;
         }
         let port = ports::free();
         let metrics = (self.kind != Kind::Java).then(ports::free);
@@ -182,9 +180,14 @@ impl Trio {
         Ok(())
     }
 
+    /// Where a member has its logs and snapshots.
+    pub fn data_dir(&mut self, n: usize) -> io::Result<PathBuf> {
+        Ok(self.member(n)?.dir.join("data/version-2"))
+    }
+
     /// Empties the data directory of a member that has ended; it keeps its id.
     pub fn empty(&mut self, n: usize) -> io::Result<()> {
-        let data = self.member(n)?.dir.join("data/version-2");
+        let data = self.data_dir(n)?;
         fs::remove_dir_all(&data)?;
         fs::create_dir(&data)
     }

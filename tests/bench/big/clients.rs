@@ -1,0 +1,174 @@
+//! Events of many sessions, ephemerals, listings and watches.
+
+use std::io;
+use std::net::{SocketAddr, TcpStream};
+use std::time::{Duration, Instant};
+
+use super::crowd;
+use super::probe::figure;
+use super::scene::{LIMIT, Outcome, Scene, State, taken};
+use crate::session::{SESSION_MS, Session};
+use crate::wire::{self, op};
+
+const EPHEMERAL: i32 = 1;
+
+/// Their connections close a thousand at a time, so open files set no limit; their time-outs all end at one moment.
+pub fn open_owners(scene: &mut Scene<'_>) -> io::Result<State> {
+    let addresses = scene.trio.addresses()?;
+    scene.create("/owners")?;
+    let count = scene.count(10_000);
+    let end = Instant::now() + Duration::from_secs(15) + Duration::from_micros(600) * count as u32;
+    for first in (0..count).step_by(1000) {
+        let own = |n: usize, session: &mut Session| {
+            let paths: Vec<String> = (0..5).map(|i| format!("/owners/{}-{i}", first + n)).collect();
+            session.expect(&wire::multi_create(&paths, b"", EPHEMERAL), &[]).map(drop)
+        };
+        let left = end.saturating_duration_since(Instant::now());
+        if left < Duration::from_secs(4) {
+            return Err(io::Error::other(format!("only {first} sessions were open in time")));
+        }
+        crowd::open(&addresses, (count - first).min(1000), left.as_millis() as i32, &own)?;
+    }
+    Ok(Box::new(end))
+}
+
+pub fn owners_end(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    std::thread::sleep(taken::<Instant>(state)?.saturating_duration_since(Instant::now()));
+    let gone = crowd::until(LIMIT, || no_ephemerals(scene))?;
+    Ok(Outcome { notes: vec![format!("all gone {:.1} s behind their time-out", gone.as_secs_f64())] })
+}
+
+/// A member that is busy or between two roles says nothing of its ephemerals: not yet.
+fn no_ephemerals(scene: &Scene<'_>) -> io::Result<bool> {
+    let counts = scene.trio.addresses()?.into_iter().map(|member| figure(member, "zk_ephemerals_count"));
+    Ok(counts.into_iter().all(|count| count.is_ok_and(|count| count == 0.0)))
+}
+
+pub fn open_one_owner(scene: &mut Scene<'_>) -> io::Result<State> {
+    scene.create("/owned")?;
+    let mut session = Session::begin(TcpStream::connect(scene.trio.follower()?)?, 1 << 16, 10_000)?;
+    let paths: Vec<String> = (0..scene.count(100_000)).map(|n| format!("/owned/{n}")).collect();
+    for paths in paths.chunks(1000) {
+        session.expect(&wire::multi_create(paths, b"", EPHEMERAL), &[])?;
+    }
+    Ok(Box::new(session))
+}
+
+pub fn one_owner_ends(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    taken::<Session>(state)?.close()?;
+    crowd::until(LIMIT, || no_ephemerals(scene))?;
+    Ok(Outcome::default())
+}
+
+pub fn one_owner_vanishes(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    drop(taken::<Session>(state)?);
+    crowd::until(LIMIT, || no_ephemerals(scene))?;
+    Ok(Outcome::default())
+}
+
+pub fn list(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
+    let clients = crowd::open(&[scene.leader()?], 1000, SESSION_MS, &|_, _| Ok(()))?;
+    let request = wire::read(op::CHILDREN, "/list", false);
+    let bytes = std::thread::scope(|scope| -> io::Result<u64> {
+        let mut readers = Vec::new();
+        for mut client in clients {
+            let request = &request;
+            let reader = std::thread::Builder::new().stack_size(128 << 10);
+            readers.push(reader.spawn_scoped(scope, move || crowd::read_through(&mut client, request))?);
+        }
+        let read = |reader: std::thread::ScopedJoinHandle<'_, io::Result<u64>>| {
+            reader.join().map_err(|_| io::Error::other("a reader panicked"))?
+        };
+        readers.into_iter().map(read).sum()
+    })?;
+    Ok(Outcome { notes: vec![format!("{} MB listed", bytes >> 20)] })
+}
+
+/// What the watchers hold, and what their watches cost.
+struct Watchers {
+    sessions: Vec<Session>,
+    bytes_each: f64,
+}
+
+pub fn watch(scene: &mut Scene<'_>) -> io::Result<State> {
+    let paths = scene.children("/watched", 100_000)?;
+    let leader = scene.trio.leader()?;
+    let mut followers: Vec<SocketAddr> = scene.trio.addresses()?;
+    followers.remove(leader);
+    let before = scene.memory()?;
+    let frames: Vec<Vec<u8>> = paths.chunks(10_000).map(wire::set_watches).collect();
+    let arm = |_: usize, session: &mut Session| {
+        frames.iter().try_for_each(|frame| session.expect(frame, &[]).map(drop))
+    };
+    let sessions = crowd::open(&followers, 30, SESSION_MS, &arm)?;
+    let watches = (sessions.len() * paths.len()) as f64;
+    let bytes_each = scene.memory()?.saturating_sub(before) as f64 / watches;
+    Ok(Box::new(Watchers { sessions, bytes_each }))
+}
+
+pub fn watchers_go(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    let watchers: Watchers = taken(state)?;
+    drop(watchers.sessions);
+    crowd::until(LIMIT, || {
+        let counts = scene.trio.addresses()?.into_iter().map(|member| figure(member, "zk_watch_count"));
+        Ok(counts.into_iter().all(|count| count.is_ok_and(|count| count == 0.0)))
+    })?;
+    Ok(Outcome { notes: vec![format!("{:.0} bytes a watch", watchers.bytes_each)] })
+}
+
+pub fn leader_dies(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    let watchers: Watchers = taken(state)?;
+    let leader = scene.trio.leader()?;
+    scene.trio.kill(leader)?;
+    scene.trio.leader()?;
+    std::thread::sleep(Duration::from_secs(5));
+    drop(watchers.sessions);
+    Ok(Outcome::default())
+}
+
+const ONE_PATH: &str = "/one-path";
+
+pub fn watch_one_path(scene: &mut Scene<'_>) -> io::Result<State> {
+    scene.create(ONE_PATH)?;
+    let arm = |_: usize, session: &mut Session| {
+        session.expect(&wire::add_persistent_watch(ONE_PATH), &[]).map(drop)
+    };
+    Ok(Box::new(crowd::open(
+        &scene.trio.addresses()?,
+        scene.count(10_000).min(crowd::most()),
+        SESSION_MS,
+        &arm,
+    )?))
+}
+
+pub fn one_path_changes(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    let watchers: Vec<Session> = taken(state)?;
+    let mut writer = Session::open(scene.trio.follower()?)?;
+    for _ in 0..20 {
+        writer.expect(&wire::set(ONE_PATH, b"changed"), &[])?;
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    writer.close()?;
+    Ok(Outcome { notes: vec![format!("{} sessions", watchers.len())] })
+}
+
+pub fn open_idle(scene: &mut Scene<'_>) -> io::Result<State> {
+    let before = scene.memory()?;
+    let count = scene.count(100_000).min(crowd::most());
+    let idle = crowd::open(&scene.trio.addresses()?, count, SESSION_MS, &|_, _| Ok(()))?;
+    let each = scene.memory()?.saturating_sub(before) as f64 / count as f64;
+    Ok(Box::new((idle, each)))
+}
+
+pub fn restart_all(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    let (idle, each): (Vec<Session>, f64) = taken(state)?;
+    for n in 0..3 {
+        scene.trio.terminate(n)?;
+        scene.trio.ended(n)?;
+        scene.trio.launch(n)?;
+        scene.trio.wait(n)?;
+    }
+    let count = idle.len();
+    drop(idle);
+    Ok(Outcome { notes: vec![format!("{count} sessions, {each:.0} bytes each in all members")] })
+}
