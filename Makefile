@@ -27,6 +27,7 @@ run-standalone: quick  ## build and start a plain standalone server in the foreg
 quick:      ## build the binary for trying out that `make run` starts
 	@packaging/setup.sh build
 	$(CARGO) build --profile $(PROFILE) --locked
+	@[ $(PROFILE) != quick ] || echo "This build is not optimised. To judge speed: make run PROFILE=release"
 
 build:      ## build the release binary
 	@packaging/setup.sh build
