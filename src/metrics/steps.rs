@@ -6,7 +6,7 @@
 //! # Invariants
 //!
 //! * A short step costs a few comparisons. A thread's processor time is read once a millisecond and after a longer step,
-//!   so that of a step is up to a millisecond too high, and never too low.
+//!   so the figure is up to a millisecond too high, and never too low.
 //! * A step that took too long is named in the log, each kind once in a while.
 
 use std::cell::Cell;

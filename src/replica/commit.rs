@@ -14,7 +14,6 @@
 
 use super::ask::{Ask, Holder};
 use super::audit;
-use super::changes::OutstandingChanges;
 use super::conn::{Conn, Phase};
 use super::node::Node;
 use super::observe::{Applied, Event, Round, SessionEvent, Work};
@@ -40,14 +39,14 @@ impl Node {
     /// Works off what may leave, at most a step of it. Nothing while an earlier step has left something
     /// over: that takes its turns between other inputs, not one more with each of them.
     pub(super) fn advance(&mut self, now: Now) {
-        if !self.behind {
+        if !self.applied.behind {
             self.step(now);
         }
     }
 
     /// Takes the next step if the last one has left something over.
     pub fn catch_up(&mut self, now: Now) {
-        if self.behind {
+        if self.applied.behind {
             self.step(now);
         }
     }
@@ -55,30 +54,25 @@ impl Node {
     /// Works off all that is left over: for the end of a role that shall leave nobody without an answer.
     /// Nothing is admitted then, and what was before is bounded by the server's limits of requests.
     pub fn finish(&mut self, now: Now) {
-        self.stop = None;
-        while self.behind {
+        self.applied.stop = None;
+        while self.applied.behind {
             self.step(now);
         }
     }
 
     /// Is something committed, or answerable, that is not worked off?
     pub fn is_behind(&self) -> bool {
-        self.behind
+        self.applied.behind
     }
 
     /// Does the tree show this transaction?
     pub fn has_applied(&self, zxid: Zxid) -> bool {
-        !self.behind || self.shared.store().tree.last_zxid() >= zxid
+        !self.applied.behind || self.shared.store().tree.last_zxid() >= zxid
     }
 
     /// Applies nothing behind this transaction, which is committed, until the stop is taken back.
     pub fn stop_at(&mut self, zxid: Option<Zxid>) {
-        self.stop = zxid;
-    }
-
-    /// Up to where transactions may be applied now.
-    fn limit(&self) -> Zxid {
-        self.stop.map_or(self.committed, |stop| stop.min(self.committed))
+        self.applied.stop = zxid;
     }
 
     /// Where a step that begins now ends.
@@ -88,7 +82,7 @@ impl Node {
 
     fn step(&mut self, now: Now) {
         let shared = self.shared.clone();
-        let commits = self.committed > self.last_applied;
+        let commits = self.applied.committed() > self.applied.last();
         if commits {
             self.round_begins(&shared);
         }
@@ -97,20 +91,17 @@ impl Node {
         while self.work_off(&shared, end, now) {}
         let unfinished =
             matches!(&self.role, RoleState::Learning(learning) if !learning.unfinished.is_empty());
-        self.behind = !self.digest_state.is_lost() && (unfinished || self.pipeline.is_ready(self.committed));
+        self.applied.behind =
+            !self.digest_state.is_lost() && (unfinished || self.pipeline.is_ready(self.applied.committed()));
         self.answer_syncs(end, now);
-        self.tell_applied(None);
+        self.applied.tell(&shared, None);
         // Connections count there, too: once a round, not once a request.
-        match std::mem::take(&mut self.answered) {
+        match std::mem::take(&mut self.applied.answered) {
             0 => {}
             answered => _ = shared.outstanding.fetch_sub(answered, Ordering::Relaxed),
         }
         if commits {
-            if !self.behind {
-                self.last_applied = self.committed;
-            }
-            shared.note(&Event::Ends(Work::Round));
-            shared.note(&Event::Round(std::mem::take(&mut self.round)));
+            self.applied.end_round(&shared);
         }
         if self.digest_state.is_lost() {
             self.stop_serving("this server's tree differs from the ensemble's");
@@ -121,7 +112,8 @@ impl Node {
         let waiting_writes = self.pipeline.transactions();
         let held = if let RoleState::Learning(learning) = &self.role { learning.waiting() } else { 0 };
         let waiting_reads = held.max(self.pipeline.len() - waiting_writes);
-        self.round = Round { role: self.server_role(), waiting_writes, waiting_reads, ..Round::default() };
+        self.applied.round =
+            Round { role: self.server_role(), waiting_writes, waiting_reads, ..Round::default() };
         shared.note(&Event::Begins(Work::Round));
     }
 
@@ -137,7 +129,7 @@ impl Node {
     /// One hold of the store; false when nothing more may leave, or the step is over.
     fn work_off(&mut self, shared: &Shared, end: u64, now: Now) -> bool {
         let mut store = shared.store.write();
-        self.has_watchers = None;
+        self.applied.has_watchers = None;
         for _ in 0..APPLY_BATCH {
             if self.digest_state.is_lost() || self.work >= end {
                 return false;
@@ -146,7 +138,7 @@ impl Node {
                 self.answer_ready(shared, &store, session, end, now);
                 continue;
             }
-            match self.pipeline.pop_ready(self.limit()) {
+            match self.pipeline.pop_ready(self.applied.limit()) {
                 None => return false,
                 Some(Entry::Txn(pending)) => self.apply(shared, &mut store, pending, end, now),
                 Some(Entry::Read(request)) => self.read(shared, &store, &request, now),
@@ -161,15 +153,17 @@ impl Node {
         let queued = matches!(pending.source, Source::Queued).then_some(SessionId(header.client_id));
         let mut queue = queued.and_then(|session| self.dequeue(shared, store, session, &mut pending, now));
         // Whoever begins to watch holds the store for reading: nobody but this thread does meanwhile.
-        let has_watchers =
-            *self.has_watchers.get_or_insert_with(|| shared.audited() || !shared.watches.lock().is_empty());
+        let has_watchers = *self
+            .applied
+            .has_watchers
+            .get_or_insert_with(|| shared.audited() || !shared.watches.lock().is_empty());
         let mut changes = if has_watchers { Changes::default() } else { Changes::unheard() };
         let acl_before =
             if shared.audited() { audit::acl_of(&store.tree, &pending.record.txn) } else { None };
         let before = store.tree.node_count();
         let applied = store.tree.apply(&header, &pending.record.txn, &mut changes);
         self.work += units(&pending.record.txn, before.saturating_sub(store.tree.node_count()));
-        let remembered = self.outstanding.applied(header.zxid);
+        let remembered = self.proposer.outstanding.applied(header.zxid);
         if !self.verify_digest(store, &pending.record) {
             drop(changes);
             return self.forget_pending(pending);
@@ -193,7 +187,7 @@ impl Node {
         match pending.source {
             Source::Client(origin) => {
                 shared.end_flight(&origin.conn);
-                self.answered += 1;
+                self.applied.answered += 1;
                 self.touch(&origin.conn);
             }
             Source::Confirms(Confirmed::Here(request)) => self.read(shared, store, &request, now),
@@ -204,35 +198,23 @@ impl Node {
             }
             Source::Own | Source::Elsewhere | Source::Queued => {}
         }
-        let reads = self.round.reads;
+        let reads = self.applied.round.reads;
         if let Some(session) = queued {
             self.answer_ready(shared, store, session, end, now);
         }
         if let Some(queue) = &mut queue {
-            queue.reads_after = self.round.reads - reads;
-            self.round.drained += 1;
+            queue.reads_after = self.applied.round.reads - reads;
+            self.applied.round.drained += 1;
         }
-        self.round.writes += 1;
+        self.applied.round.writes += 1;
         if applied.code == Code::Ok {
             written(shared, &pending.record.txn);
         }
         let (reconfigures, age_ms) = (header.kind == kind::RECONFIG, now.wall_ms.saturating_sub(header.time));
         store.tree.take_back(applied);
-        self.txn_pool.take_back(pending.record.txn);
+        self.proposer.txn_pool.take_back(pending.record.txn);
         let changes = remembered;
-        self.tell_applied(Some(Applied { role, own, reconfigures, age_ms, stages, changes, queue }));
-    }
-
-    /// Tells the observer of applied transactions: those that are alike at once.
-    fn tell_applied(&mut self, next: Option<Applied>) {
-        match (&mut self.alike, next) {
-            (Some((one, times)), Some(next)) if *one == next => *times += 1,
-            (alike, next) => {
-                if let Some((applied, times)) = std::mem::replace(alike, next.map(|next| (next, 1))) {
-                    self.shared.note(&Event::Applied { applied: &applied, times });
-                }
-            }
-        }
+        self.applied.tell(shared, Some(Applied { role, own, reconfigures, age_ms, stages, changes, queue }));
     }
 
     fn forget_pending(&mut self, pending: Pending) {
@@ -249,7 +231,7 @@ impl Node {
             Txn::CreateSession { timeout: EXPIRED } if store.sessions.contains_key(&id) => {
                 store.sessions.insert(id, EXPIRED);
                 // Its client must not see its own ephemerals go.
-                if let Some(conn) = self.session_conns.remove(&SessionId(id)) {
+                if let Some(conn) = self.sessions.conns.remove(&SessionId(id)) {
                     self.drop_conn(&conn, "its session ended");
                 }
             }
@@ -271,7 +253,7 @@ impl Node {
                     leading.disown(SessionId(id));
                 }
                 let asker = pending.origin().map(|origin| origin.conn.id);
-                let holder = self.session_conns.remove(&SessionId(id));
+                let holder = self.sessions.conns.remove(&SessionId(id));
                 if let Some(conn) = holder.filter(|conn| Some(conn.id) != asker) {
                     self.drop_conn(&conn, "its session ended");
                 }
@@ -282,8 +264,8 @@ impl Node {
 
     /// Answers what needs no transaction; the store shows what was committed before it.
     pub(super) fn read(&mut self, shared: &Shared, store: &Store, request: &Request, now: Now) {
-        self.round.reads += 1;
-        self.has_watchers = None; // it may begin to watch
+        self.applied.round.reads += 1;
+        self.applied.has_watchers = None; // it may begin to watch
         let queued = request.conn.outgoing_len();
         if let Some(op) = request.op
             && request.conn.phase() == Phase::Established
@@ -350,11 +332,8 @@ impl Node {
             return false;
         }
         self.pipeline.clear();
-        self.appends.clear();
-        self.outstanding = OutstandingChanges::new(&store.tree, shared.config.tree.digest);
-        self.last_proposed = store.tree.last_zxid();
-        self.committed = self.last_proposed;
-        self.last_applied = self.committed;
+        self.proposer.restart(&store.tree, store.tree.last_zxid());
+        self.applied.restart(store.tree.last_zxid());
         true
     }
 
@@ -365,7 +344,7 @@ impl Node {
         if let RoleState::Learning(learning) = &mut self.role {
             waiting.extend(learning.stop());
         }
-        waiting.extend(self.session_ends.clear());
+        waiting.extend(self.sessions.ends.clear());
         for conn in &waiting {
             self.finish_flight(conn);
         }
@@ -377,7 +356,7 @@ impl Node {
                 self.drop_conn(conn, why);
             }
         }
-        self.session_conns.clear();
+        self.sessions.conns.clear();
         if mutant::on("watches-go-before-election") {
             self.shared.watches.lock().sweep(usize::MAX);
         }

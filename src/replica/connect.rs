@@ -81,7 +81,7 @@ impl Node {
             }
             RoleState::Learning(_) => {
                 conn.set_session(Session::held(id, timeout_ms, now.mono));
-                self.session_conns.insert(id, conn.clone());
+                self.sessions.conns.insert(id, conn.clone());
                 self.shared.begin_flight(&conn, 0);
                 self.forward_open(id, timeout, Some(origin), now);
             }
@@ -90,7 +90,7 @@ impl Node {
                     leading.owns(id, Owner::Here);
                 }
                 conn.set_session(self.shared.sessions.lock().track(id, timeout_ms, now.mono));
-                self.session_conns.insert(id, conn);
+                self.sessions.conns.insert(id, conn);
                 let txn = Txn::CreateSession { timeout };
                 self.admit_own(id, kind::CREATE_SESSION, txn, Source::Client(origin), now);
             }
@@ -100,7 +100,7 @@ impl Node {
     /// An id that no session here has, nor any that is committed.
     fn fresh_id(&mut self) -> SessionId {
         loop {
-            let id = self.ids.next_id();
+            let id = self.sessions.ids.next_id();
             let known = self.shared.sessions.lock().get(id).is_some()
                 || self.shared.store().sessions.contains_key(&id.0);
             if !known {
@@ -134,7 +134,7 @@ impl Node {
             return;
         }
         let id = session.id;
-        if let Some(before) = self.session_conns.get(&id).filter(|c| c.id != conn.id).cloned() {
+        if let Some(before) = self.sessions.conns.get(&id).filter(|c| c.id != conn.id).cloned() {
             self.drop_conn(&before, "its session was taken over by another connection");
         }
         self.shared.note(&Event::Session { id, what: SessionEvent::Renewed, conn: Some(&conn) });
@@ -144,7 +144,7 @@ impl Node {
     fn hold(&mut self, conn: Arc<Conn>, session: Arc<Session>) {
         let id = session.id;
         conn.set_session(session);
-        self.session_conns.insert(id, conn.clone());
+        self.sessions.conns.insert(id, conn.clone());
         established(&conn, id.0, matches!(self.role, RoleState::ReadOnly));
         self.touch(&conn);
     }

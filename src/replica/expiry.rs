@@ -49,7 +49,7 @@ impl Node {
         };
         self.work += gone.len() as u64;
         for id in gone {
-            let conn = self.session_conns.get(&id).map(|conn| &**conn);
+            let conn = self.sessions.conns.get(&id).map(|conn| &**conn);
             self.shared.note(&Event::Session { id, what: SessionEvent::Expired, conn });
             if !self.end_local(id) && self.decides() {
                 self.reaper.end([id]);

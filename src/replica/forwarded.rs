@@ -117,7 +117,7 @@ impl Node {
         };
         if lives && let RoleState::Leading(leading) = &mut self.role {
             leading.owns(session, Owner::Link(link));
-            if let Some(conn) = self.session_conns.remove(&session) {
+            if let Some(conn) = self.sessions.conns.remove(&session) {
                 self.drop_conn(&conn, "its session went on at another server");
             }
         }

@@ -117,14 +117,14 @@ impl Node {
         let zxid = proposal.zxid;
         let record = txn::decode(&proposal.bytes)
             .map_err(|e| format!("peer: the leader's transaction {zxid} cannot be read: {e}"))?;
-        if record.header.zxid != zxid || zxid <= self.last_proposed {
-            let (says, last) = (record.header.zxid, self.last_proposed);
+        if record.header.zxid != zxid || zxid <= self.proposer.last {
+            let (says, last) = (record.header.zxid, self.proposer.last);
             return Err(format!(
                 "peer: the leader proposes {zxid} (its transaction says {says}) behind {last}"
             ));
         }
         let source = if learning.find(&record.header) { Source::Queued } else { Source::Elsewhere };
-        self.last_proposed = zxid;
+        self.proposer.last = zxid;
         self.shared.note(&Event::Proposed { age_ms: now.wall_ms.saturating_sub(record.header.time) });
         let stages = StageTimes { received: now.mono, admitted: now.mono, ..Default::default() };
         self.pipeline.push(Entry::Txn(Pending { record, source, stages }));
@@ -172,7 +172,7 @@ impl Node {
             && learning.is_ready(session)
         {
             if self.work >= end && !mutant::on("held-reads-at-once") {
-                self.behind = true;
+                self.applied.behind = true;
                 return learning.unfinished.push_back(session);
             }
             let Some(entry) = learning.pop(session) else { return };
@@ -214,7 +214,7 @@ impl Node {
     /// before is applied here.
     pub fn synced(&mut self, now: Now) {
         if let RoleState::Learning(learning) = &mut self.role {
-            learning.sync_waits(self.committed);
+            learning.sync_waits(self.applied.committed());
             self.answer_syncs(self.step_end(), now);
         }
     }
@@ -226,7 +226,7 @@ impl Node {
         {
             let shared = self.shared.clone();
             let store = shared.store();
-            if self.behind && self.pipeline.is_ready(zxid) {
+            if self.applied.behind && self.pipeline.is_ready(zxid) {
                 return;
             }
             if let Some(session) = learning.sync_answered() {
@@ -238,7 +238,7 @@ impl Node {
     /// The sessions that were heard since the last call: the answer to a ping of the leader.
     pub fn touches(&mut self, now: Now) -> Vec<Touch> {
         match &mut self.role {
-            RoleState::Learning(learning) => learning.touches(self.session_conns.values(), now.mono),
+            RoleState::Learning(learning) => learning.touches(self.sessions.conns.values(), now.mono),
             _ => Vec::new(),
         }
     }
@@ -257,7 +257,7 @@ impl Node {
 
     /// Zxid up to which transactions are committed.
     pub fn committed(&self) -> Zxid {
-        self.committed
+        self.applied.committed()
     }
 }
 

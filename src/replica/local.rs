@@ -104,7 +104,7 @@ impl Node {
         if let RoleState::Leading(leading) = &mut self.role {
             leading.forget(id);
         }
-        self.session_conns.remove(&id)
+        self.sessions.conns.remove(&id)
     }
 
     /// A client's request, on a server without a leader (`ReadOnlyRequestProcessor`).

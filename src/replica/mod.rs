@@ -20,6 +20,7 @@
 
 mod accept;
 mod admit;
+mod applied_state;
 mod arena;
 mod ask;
 mod audit;
@@ -44,6 +45,7 @@ mod node;
 mod observe;
 mod pipeline;
 mod propose;
+mod proposer;
 mod read;
 mod reaper;
 mod recovery;
@@ -53,6 +55,7 @@ mod role_state;
 mod session_end;
 mod session_ends;
 mod session_queues;
+mod sessions;
 mod shared;
 mod silence;
 mod snapshot;

@@ -9,21 +9,19 @@
 //! * No input makes it work longer than a step ([`crate::limits::STEP_WORK`]): what is left over makes
 //!   [`Node::poll_timeout`] due at once, and [`Node::handle_timeout`] takes the next portion.
 
-use super::arena::Arena;
-use super::changes::OutstandingChanges;
+use super::applied_state::AppliedState;
 use super::config::ReplicaConfig;
 use super::conn::{Conn, Phase};
 use super::digest_state::DigestState;
 use super::input::{Input, Recovered, StorageState};
-use super::observe::{Applied, Event, Observe, Round};
+use super::observe::{Event, Observe};
 use super::pipeline::{Pipeline, Request, Source};
+use super::proposer::Proposer;
 use super::reaper::Reaper;
 use super::role_state::RoleState;
-use super::session_ends::SessionEnds;
+use super::sessions::Sessions;
 use super::shared::Shared;
-use super::silence::Silence;
 use super::store::Store;
-use super::txn_pool::TxnPool;
 use super::watches::Delivery;
 use crate::auth::Identities;
 use crate::disk::Durable;
@@ -40,53 +38,28 @@ use std::sync::atomic::Ordering;
 pub struct Node {
     pub(super) shared: Arc<Shared>,
     pub(super) role: RoleState,
-    pub(super) ids: IdSource,
-    /// Which connection holds a session.
-    pub(super) session_conns: HashMap<SessionId, Arc<Conn>>,
+    pub(super) proposer: Proposer,
+    pub(super) applied: AppliedState,
+    pub(super) sessions: Sessions,
     pub(super) reaper: Reaper,
-    pub(super) session_ends: SessionEnds,
-    /// What it knew of silent sessions when it led last.
-    pub(super) silence: Option<Silence>,
-    pub(super) outstanding: OutstandingChanges,
     pub(super) pipeline: Pipeline,
-    pub(super) last_proposed: Zxid,
-    pub(super) committed: Zxid,
     pub(super) storage: StorageState,
-    pub(super) appends: Vec<Proposal>,
-    /// Entries of the log on their way.
-    pub(super) arena: Arena,
-    /// Memory of transactions that are over.
-    pub(super) txn_pool: TxnPool,
     pub(super) dirty_conns: Vec<Arc<Conn>>,
     pub(super) delivery: Delivery,
     pub(super) digest_state: DigestState,
     pub(super) nobody: Identities,
-    /// Everything committed up to here is worked off.
-    pub(super) last_applied: Zxid,
     /// Closed connections may have left watches in the table.
     pub(super) sweeps: bool,
-    /// Something may leave that does not fit into the last step ([`Node::is_behind`]).
-    pub(super) behind: bool,
-    /// Nothing behind this transaction is applied before somebody has looked at the tree.
-    pub(super) stop: Option<Zxid>,
     /// Units of work done so far.
     pub(super) work: u64,
-    /// What the round under way has done.
-    pub(super) round: Round,
-    /// The last applied transaction, and how many like it came one behind the other: not told yet.
-    pub(super) alike: Option<(Applied, usize)>,
-    /// Does anybody want to know of changes? `None`: to be looked up.
-    pub(super) has_watchers: Option<bool>,
-    /// Requests that this round has answered, and not yet taken from the sum of what is under way.
-    pub(super) answered: usize,
 }
 
 impl std::fmt::Debug for Node {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Node")
             .field("role", &self.role.name())
-            .field("last_proposed", &self.last_proposed)
-            .field("committed", &self.committed)
+            .field("last_proposed", &self.proposer.last)
+            .field("committed", &self.applied.committed())
             .field("storage", &self.storage)
             .finish_non_exhaustive()
     }
@@ -124,38 +97,24 @@ impl Node {
     ) -> Node {
         let Recovered { tree, sessions } = recovered;
         let last = tree.last_zxid();
-        let outstanding = OutstandingChanges::new(&tree, config.tree.digest);
+        let proposer = Proposer::new(&tree, config.tree.digest);
         let ids = IdSource::new(config.server_id, now.wall_ms);
         let reaper = Reaper::new(now.mono, config.container_interval);
         Node {
             shared: Arc::new(Shared::new(config, Store { tree, sessions }, tracker, observer)),
             role,
-            ids,
-            session_conns: HashMap::new(),
+            proposer,
+            applied: AppliedState::new(last),
+            sessions: Sessions::new(ids),
             reaper,
-            session_ends: SessionEnds::default(),
-            silence: None,
-            outstanding,
             pipeline: Pipeline::default(),
-            last_proposed: last,
-            committed: last,
             storage: StorageState::Good,
-            appends: Vec::new(),
-            arena: Arena::new(),
-            txn_pool: TxnPool::default(),
             dirty_conns: Vec::new(),
             delivery: Delivery::default(),
             digest_state: DigestState::default(),
             nobody: Arc::from([]),
-            last_applied: last,
             sweeps: false,
-            behind: false,
-            stop: None,
             work: 0,
-            round: Round::default(),
-            alike: None,
-            has_watchers: None,
-            answered: 0,
         }
     }
 
@@ -203,14 +162,14 @@ impl Node {
 
     /// Moves the log entries made since the last call behind `into`.
     pub fn take_appends(&mut self, into: &mut Vec<Proposal>) {
-        into.append(&mut self.appends);
+        self.proposer.take_appends(into);
     }
 
     /// Everything up to here is durable on this server. A standalone one commits by it; a member
     /// commits by [`Node::handle_committed`] alone.
     pub fn handle_durable(&mut self, upto: &Durable<Zxid>, now: Now) {
         if matches!(self.role, RoleState::Alone) {
-            self.committed = self.committed.max(*upto.get());
+            self.applied.commit(*upto.get());
             self.advance(now);
         }
     }
@@ -241,7 +200,7 @@ impl Node {
     /// Ignored outside of a role that commits.
     pub fn handle_committed(&mut self, upto: Zxid, now: Now) {
         if matches!(self.role, RoleState::Leading(_) | RoleState::Learning(_)) {
-            self.committed = self.committed.max(upto);
+            self.applied.commit(upto);
             self.advance(now);
         }
     }
@@ -265,8 +224,8 @@ impl Node {
             self.shared.watches.lock().sweep(usize::MAX);
         }
         let id = conn.session_id();
-        if self.session_conns.get(&id).is_some_and(|c| c.id == conn.id) {
-            self.session_conns.remove(&id);
+        if self.sessions.conns.get(&id).is_some_and(|c| c.id == conn.id) {
+            self.sessions.conns.remove(&id);
             if let RoleState::Learning(learning) = &mut self.role {
                 learning.parts(conn);
             }
@@ -321,7 +280,7 @@ impl Node {
     pub fn poll_timeout(&self) -> Instant {
         match &self.role {
             RoleState::Looking => Instant(u64::MAX),
-            _ if self.behind || self.sweeps || self.session_ends.is_due(self.last_applied) => {
+            _ if self.applied.behind || self.sweeps || self.sessions.ends.is_due(self.applied.last()) => {
                 Instant::default()
             }
             _ => self.next_expiry(),
@@ -354,7 +313,7 @@ impl Node {
 
     /// Zxid of the last admitted transaction.
     pub fn last_proposed(&self) -> Zxid {
-        self.last_proposed
+        self.proposer.last
     }
 }
 

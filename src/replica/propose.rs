@@ -19,10 +19,9 @@ use crate::auth::Identities;
 use crate::error::Code;
 use crate::limits::AUTH_ENTRIES_BYTES;
 use crate::proto::OpCode;
-use crate::txn::{Record, Txn, TxnHeader, encode, kind};
+use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, Now, SessionId, Zxid, mutant};
-use crate::zab::Proposal;
 use std::cell::OnceCell;
 
 impl Node {
@@ -202,8 +201,8 @@ impl Node {
             config: &shared.config,
             store: &store,
             sessions: &mut sessions,
-            outstanding: &mut self.outstanding,
-            txn_pool: &mut self.txn_pool,
+            outstanding: &mut self.proposer.outstanding,
+            txn_pool: &mut self.proposer.txn_pool,
             session,
             checked: OnceCell::new(),
             identities,
@@ -221,7 +220,7 @@ impl Node {
     /// The zxid of the next transaction. A standalone server counts on into the epoch, as ZooKeeper's
     /// does; a leader that has used up its counter has none, and must step down.
     fn next_zxid(&mut self) -> Option<Zxid> {
-        let next = Zxid(self.last_proposed.0 + 1);
+        let next = Zxid(self.proposer.last.0 + 1);
         if let RoleState::Leading(leading) = &mut self.role
             && next.counter() >= self.shared.config.epoch_end
             && !mutant::on("counter-overflows")
@@ -235,17 +234,15 @@ impl Node {
     /// Puts a transaction under way: to the log, and into the order of replies.
     pub(super) fn propose(&mut self, record: Record, source: Source, received: Option<Instant>, now: Now) {
         let zxid = record.header.zxid;
-        self.last_proposed = zxid;
-        let bytes = self.arena.make(record.expected_len(), |out| encode(&record, out));
-        self.appends.push(Proposal { zxid, bytes });
+        self.proposer.append(&record);
         let received = received.unwrap_or(now.mono);
         let stages = StageTimes { received, admitted: now.mono, ..Default::default() };
         self.pipeline.push(Entry::Txn(Pending { record, source, stages }));
-        let (under_way, changes) = (self.pipeline.transactions(), self.outstanding.take_recorded());
-        self.work += 1 + (changes + self.outstanding.take_looked()) as u64;
+        let (under_way, changes) = (self.pipeline.transactions(), self.proposer.outstanding.take_recorded());
+        self.work += 1 + (changes + self.proposer.outstanding.take_looked()) as u64;
         self.shared.note(&Event::Admitted { zxid, under_way, changes });
         if mutant::on("reply-before-sync") {
-            self.committed = zxid;
+            self.applied.commit(zxid);
             self.advance(now);
         }
     }

@@ -7,7 +7,6 @@
 //! * No connection outlives a role, and no session that only this server knew.
 //! * A role owns what only it needs; nothing of it is left when it ends.
 
-use super::changes::OutstandingChanges;
 use super::digest_state::DigestState;
 use super::input::Recovered;
 use super::leader_sessions::LeaderSessions;
@@ -32,17 +31,17 @@ impl Node {
             let store = self.shared.store();
             assert!(store.tree.last_zxid() < first, "a new leader's epoch is behind its own history");
             let mut tracker = self.shared.sessions.lock();
-            let known = self.silence.take().filter(|known| known.is_before(epoch));
+            let known = self.sessions.silence.take().filter(|known| known.is_before(epoch));
             for (id, timeout) in &store.sessions {
                 let id = SessionId(*id);
                 let silent = known.as_ref().map_or(Duration::ZERO, |known| known.of(id));
                 let heard = Instant(now.mono.0.saturating_sub(silent.as_nanos() as u64));
                 tracker.track(id, (*timeout).max(0) as u32, heard);
             }
-            self.outstanding = OutstandingChanges::new(&store.tree, self.shared.config.tree.digest);
+            self.proposer.restart(&store.tree, first);
             orphans(&store.tree, &store.sessions)
         };
-        (self.last_proposed, self.committed, self.last_applied) = (first, first, first);
+        self.applied.restart(first);
         self.reaper = Reaper::new(now.mono, self.shared.config.container_interval);
         self.role = RoleState::Leading(Box::new(LeaderSessions::new(epoch)));
         self.digest_state.exact(first);
@@ -61,8 +60,8 @@ impl Node {
     pub fn serve(&mut self) {
         if let RoleState::Learning(learning) = &mut self.role {
             learning.serve();
-            self.silence = None; // another one has led meanwhile
-            self.digest_state.exact(self.committed);
+            self.sessions.silence = None; // another one has led meanwhile
+            self.digest_state.exact(self.applied.committed());
         }
     }
 
@@ -70,13 +69,13 @@ impl Node {
     /// [`Node::fast_forward`].
     pub fn look(&mut self, now: Now) {
         self.stop_serving("this server has lost its leader or its followers");
-        self.appends.clear();
+        self.proposer.forget_appends();
         let fresh = Tracker::new(self.shared.config.tick, now.mono);
         let sessions = std::mem::replace(&mut *self.shared.sessions.lock(), fresh);
         if let RoleState::Leading(leading) = std::mem::replace(&mut self.role, RoleState::Looking) {
-            self.silence = Some(leading.silence(sessions));
+            self.sessions.silence = Some(leading.silence(sessions));
         }
-        (self.behind, self.stop) = (false, None);
+        (self.applied.behind, self.applied.stop) = (false, None);
         self.reaper = Reaper::new(now.mono, self.shared.config.container_interval);
     }
 
@@ -95,9 +94,8 @@ impl Node {
             self.role = RoleState::Learning(Box::new(SessionQueues::new(now.mono)));
         }
         let Recovered { tree, sessions } = recovered;
-        self.outstanding = OutstandingChanges::new(&tree, self.shared.config.tree.digest);
-        (self.last_proposed, self.committed) = (tree.last_zxid(), tree.last_zxid());
-        self.last_applied = self.committed;
+        self.proposer.restart(&tree, tree.last_zxid());
+        self.applied.restart(tree.last_zxid());
         let before = std::mem::replace(&mut *self.shared.store_mut(), Store { tree, sessions });
         self.shared.discard(before);
         self.digest_state.replaced();
@@ -108,9 +106,8 @@ impl Node {
     /// go, as at a start.
     pub fn restored(&mut self, recovered: Recovered, now: Now) {
         assert!(matches!(self.role, RoleState::Alone), "members take their state from their leader");
-        assert!(!self.behind, "a database is replaced when nothing is under way");
+        assert!(!self.applied.behind, "a database is replaced when nothing is under way");
         self.stop_serving("the database was restored from a snapshot");
-        self.appends.clear();
         self.pipeline.clear();
         let Recovered { mut tree, sessions } = recovered;
         for orphan in orphans(&tree, &sessions) {
@@ -120,8 +117,8 @@ impl Node {
         for (id, timeout) in &sessions {
             tracker.track(SessionId(*id), (*timeout).max(0) as u32, now.mono);
         }
-        self.outstanding = OutstandingChanges::new(&tree, self.shared.config.tree.digest);
-        (self.last_proposed, self.committed) = (tree.last_zxid(), tree.last_zxid());
+        self.proposer.restart(&tree, tree.last_zxid());
+        self.applied.restart(tree.last_zxid());
         self.reaper = Reaper::new(now.mono, self.shared.config.container_interval);
         self.digest_state = DigestState::default();
         *self.shared.sessions.lock() = tracker;
@@ -133,7 +130,7 @@ impl Node {
     /// (`initConfigInZKDatabase`): members do so outside of the log, each for itself.
     pub fn install_config(&mut self, text: &str, version: Zxid) {
         let mut store = self.shared.store_mut();
-        if self.behind && version > store.tree.last_zxid() && version <= self.committed {
+        if self.applied.behind && version > store.tree.last_zxid() && version <= self.applied.committed() {
             return; // it was committed a moment ago: its transaction says so itself
         }
         let Some(node) = store.tree.get(CONFIG_PATH) else {

@@ -45,7 +45,7 @@ impl Node {
                 now,
             );
         }
-        self.session_ends.0.push_back(SessionEnd { id, xid, source, received, portion: self.last_proposed });
+        self.sessions.ends.0.push_back(SessionEnd { id, xid, source, received, portion: self.proposer.last });
         self.continue_ends(now);
     }
 
@@ -53,8 +53,8 @@ impl Node {
     pub(super) fn continue_ends(&mut self, now: Now) {
         let step = self.step_end();
         while self.work < step
-            && self.session_ends.is_due(self.last_applied)
-            && let Some(end) = self.session_ends.0.pop_front()
+            && self.sessions.ends.is_due(self.applied.last())
+            && let Some(end) = self.sessions.ends.0.pop_front()
         {
             if !self.ends_in_portions(end.id) {
                 self.propose_close(end.id, end.xid, end.source, end.received, now);
@@ -64,7 +64,7 @@ impl Node {
             if let Some(record) = portion.flatten() {
                 self.propose(record, Source::Own, None, now);
             }
-            self.session_ends.0.push_back(SessionEnd { portion: self.last_proposed, ..end });
+            self.sessions.ends.0.push_back(SessionEnd { portion: self.proposer.last, ..end });
         }
     }
 }

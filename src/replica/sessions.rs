@@ -1,0 +1,24 @@
+//! What only the core knows of sessions. Their time is kept by the tracker that connections share.
+
+use super::conn::Conn;
+use super::session_ends::SessionEnds;
+use super::silence::Silence;
+use crate::session::IdSource;
+use crate::types::SessionId;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+pub(super) struct Sessions {
+    pub ids: IdSource,
+    /// Which connection holds a session.
+    pub conns: HashMap<SessionId, Arc<Conn>>,
+    pub ends: SessionEnds,
+    /// What this node knew of silent sessions when it led last.
+    pub silence: Option<Silence>,
+}
+
+impl Sessions {
+    pub fn new(ids: IdSource) -> Sessions {
+        Sessions { ids, conns: HashMap::new(), ends: SessionEnds::default(), silence: None }
+    }
+}
