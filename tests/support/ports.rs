@@ -6,7 +6,8 @@
 //!   server may bind its port late, or again after a restart: no client of anybody has taken it by then.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, TcpListener};
+use std::io;
+use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
@@ -25,10 +26,18 @@ pub fn block(count: u16) -> u16 {
     let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
     // Programs that run side by side begin at different places.
     let start = RANGE.start + (std::process::id() % 200) as u16 * 100;
-    let free = |port: u16| !given.contains(&port) && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+    let free = |port: u16| !given.contains(&port) && probe(port).is_ok();
     let mut candidates = (start..RANGE.end).chain(RANGE.start..start);
     let first = candidates.find(|first| (*first..first + count).all(free));
     let first = first.unwrap_or_else(|| panic!("no {count} consecutive free ports in {RANGE:?} on loopback"));
     given.extend(first..first + count);
     first
+}
+
+/// It does not listen: a process that another thread is starting holds a copy of the socket for a moment, and a listening
+/// copy would block the port.
+fn probe(port: u16) -> io::Result<()> {
+    let socket = tokio::net::TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, port).into())
 }
