@@ -124,7 +124,9 @@ impl Sizes {
         self.all.znodes += 1;
         self.all.bytes += bytes;
         self.longest = self.longest.max(bytes);
-        let at = self.data.partition_point(|(larger, _)| *larger >= bytes);
+        let at = self
+            .data
+            .partition_point(|(size, path)| (Reverse(*size), path.as_str()) < (Reverse(bytes), seen.path));
         if at < self.most {
             self.data.insert(at, (bytes, seen.path.to_owned()));
             self.data.truncate(self.most);
@@ -211,6 +213,14 @@ mod tests {
         let row = |path: &str| rows.iter().find(|(p, _)| *p == path).map(|(_, b)| (b.znodes, b.bytes));
         assert_eq!((row("/a"), row("/a/b"), rows.len()), (Some((4, 118)), Some((2, 101)), 2));
         assert_eq!(rows[0].0, "/a", "the largest comes first");
+    }
+
+    #[test]
+    fn equal_sizes_come_in_the_order_of_their_paths_however_the_tree_is_walked() {
+        for walk in [["/a", "/b", "/c"], ["/c", "/b", "/a"]] {
+            let sizes = sizes("/", 1, 2, &walk.map(|path| (path, 7)));
+            assert_eq!(sizes.data, [(7, "/a".to_owned()), (7, "/b".to_owned())]);
+        }
     }
 
     #[test]
