@@ -88,7 +88,7 @@ impl Code {
         match self {
             Code::Ok => ("the request was done", "nothing"),
             Code::SystemError => {
-                ("the server met a condition that it does not know", "look into the server's log")
+                ("the server's disk is nearly full, or it has failed", "look into the server's log")
             }
             Code::RuntimeInconsistency => (
                 "this part of a multi was not tried: an earlier one failed",
@@ -171,11 +171,11 @@ impl Code {
                 "configure the client's login: oxkeeper doctor jaas",
             ),
             Code::QuotaExceeded => (
-                "a hard quota does not allow it",
-                "listquota <path>; delete something, or raise it: setquota",
+                "a hard quota or the limit of a subtree does not allow it",
+                "listquota <path>; delete something, or raise it: setquota, limit.<name>.*",
             ),
             Code::ThrottledOp => (
-                "the request waited for too long behind others",
+                "the request waited for too long, or a limit (limit.<name>.*) refused it",
                 "fewer requests at once; look at the top talkers",
             ),
         }
@@ -302,20 +302,20 @@ impl ExitCode {
                 ("command line or configuration are wrong; nothing was touched", "oxkeeper check <zoo.cfg>")
             }
             ExitCode::DataDir => (
-                "a data directory is missing, not writable, or belongs to somebody else",
-                "correct dataDir, dataLogDir or their owner",
+                "a data directory is missing, not writable or in use, or its epochs do not fit",
+                "correct dataDir, dataLogDir or their owner; see the messages of storage",
             ),
             ExitCode::AdminServer => {
                 ("the admin server cannot start", "correct the admin.* keys, or free the port")
             }
-            ExitCode::Snapshot => ("a snapshot cannot be written", "free some space, check the disk"),
+            ExitCode::Snapshot => ("ZooKeeper only: a snapshot failed", "Oxkeeper logs it and goes on"),
             ExitCode::UnmatchedCommit => (
-                "the leader committed something else than what was proposed",
-                "start it again: it learns from the leader",
+                "ZooKeeper only: the leader committed something else than what was proposed",
+                "Oxkeeper leaves the leader and joins again",
             ),
             ExitCode::QuorumPacket => (
-                "the leader sent what it cannot have meant, or a truncation failed",
-                "start it again; if it repeats, restore the member",
+                "ZooKeeper only: an unexpected packet of the leader, or a failed truncation",
+                "Oxkeeper joins again; after a failure of its disk it ends with 1",
             ),
             ExitCode::QuorumPort => {
                 ("quorum or election port cannot be bound", "free the port, or correct the server lines")

@@ -41,7 +41,7 @@ const KINDS: &[(&str, &str)] = &[
 fn page() -> String {
     let mut out = String::from(
         "# Errors and their cures\n\nMade from the code by its tests (`OXKEEPER_WRITE_DOCS=1 cargo test --lib errors_page`). \
-         A line of the log begins with its culprit: client, peer, disk, config, refused or bug. `{}` stands for what is \
+         Many messages begin with their culprit: client, peer, disk, config, refused or bug. `{}` stands for what is \
          filled in. `oxkeeper doctor` finds the causes of most refused logins by itself.\n",
     );
     let row = |out: &mut String, cells: &[&str]| {
@@ -53,7 +53,7 @@ fn page() -> String {
         let (meaning, cure) = code.explained();
         row(&mut out, &[&code.number().to_string(), meaning, cure]);
     }
-    out += "\nCommands other than `serve` say theirs with `--help`.\n";
+    out += "\nThese are the codes of `serve`. `check` and `doctor` tell theirs with `--help`.\n";
     out += "\n## What clients get\n\n| code | name | meaning | cure |\n|---|---|---|---|\n";
     for code in error::ALL {
         let (meaning, cure) = code.explained();

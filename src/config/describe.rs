@@ -130,8 +130,8 @@ in brackets. The command line beats the environment, the environment beats `java
 Properties without a key of their own (`-Djute.maxbuffer` and the like) may stand in zoo.cfg, too, without the `-D`.
 
 Where ZooKeeper starts with a value that its key does not have (`skipACL=true`, `preAllocSize=64M`, an empty
-`admin.serverPort=`), Oxkeeper starts with the value that ZooKeeper uses, and one warning names it. A protection that a line
-asks for in other words than `true` is on. What ZooKeeper refuses, and what would lose data or open something, stops the
+`admin.serverPort=`), Oxkeeper starts with the value that ZooKeeper uses, and one warning names it. The last table lists
+exceptions, such as protections that `yes` switches on. What ZooKeeper refuses, and what would lose data or open something, stops the
 start and is named with its line and a cure. An unknown key is a warning. `oxkeeper check zoo.cfg` tells for every line what
 becomes of it, and with which value.
 ";

@@ -7,7 +7,7 @@
 
 /// The reason all absent ones share.
 pub const REASON: &str = "describes the Java virtual machine, which this server does not have; \
-                          memory, CPU, threads' files and start are in the process_ series, and \
+                          memory, CPU, open files and start are in the process_ series, and \
                           metricsProvider.jvmAliases=true makes the usual ones of them";
 
 /// The absent series.

@@ -51,9 +51,9 @@ Generated from the tables in `src/metrics`; do not edit.
 
 `metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider` serves them at
 `http://host:7000/metrics` (`metricsProvider.httpHost`, `metricsProvider.httpPort`), and at
-`metricsProvider.httpsPort` over TLS, where a client certificate is asked for unless
-`metricsProvider.ssl.need.client.auth=false`. `mntr` prints ZooKeeper's metrics from the same numbers whatever the
-provider is. Quantiles are those of the last {minutes} minutes; counts and sums those since the start.
+`metricsProvider.httpsPort` over TLS, where a client certificate is required unless
+`metricsProvider.ssl.need.client.auth=false`. `mntr` prints ZooKeeper's metrics from the same numbers; with the
+null provider it prints none. Quantiles are those of the last {minutes} minutes; counts and sums those since the start.
 A label `key` is a top-level path or a server id; beyond {METRIC_SET_KEYS} keys the rest is kept together under `*`.
 
 Alert rules are in `packaging/prometheus`, a dashboard in `packaging/grafana`.

@@ -67,7 +67,7 @@ codes! {
     NoNode "DOC_NO_NODE" "there is no such znode", "create it, or correct the path; a chroot stands in front of it";
     IdShape "DOC_ID_SHAPE" "the ACL holds this user under another form of its name: rules, removed host or realm have changed", "setAcl with the present form, or set the mapping back";
     Fencing "DOC_FENCING" "the ACL is a ResourceManager's fence: creating and deleting belong to the digest of the one that is active, by design", "start the ResourceManager that holds the store; it rewrites the ACL by itself if it has ADMIN (a)";
-    NoAdmin "DOC_NO_ADMIN" "nobody holds ADMIN on this znode, so that nobody can change its ACL", "on the server's host, as its user: oxkeeper rescue";
+    NoAdmin "DOC_NO_ADMIN" "nobody holds ADMIN on this znode, so that nobody can change its ACL", "on the server's host, as root: oxkeeper rescue";
     SuperSet "DOC_SUPER_SET" "a way around all ACLs is switched on", "remove it from the configuration and restart";
     WorldWritable "DOC_WORLD_WRITABLE" "anybody may change these znodes; ACLs are not inherited", "run the batch below";
     TicketEnded "DOC_TICKET_ENDED" "a session outlives its ticket: the client no longer logs in again, and loses access when it reconnects", "restart the client with a keytab: useKeyTab=true, useTicketCache=false";

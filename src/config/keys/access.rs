@@ -22,14 +22,14 @@ const DIGESTS: Kind = word(&["SHA1", "SHA-1", "SHA", "SHA-256", "SHA-512"]);
 table! {
     Area::Acl => {
         "skipACL" "zookeeper.skipACL" YES_NO, "no" "" WORKS, "With `yes` no ACL is checked: everybody may do everything.";
-        "enforceQuota" "zookeeper.enforceQuota" BOOL, "false" "" WORKS, "Writes beyond a hard quota fail instead of being logged.";
+        "enforceQuota" "zookeeper.enforceQuota" BOOL, "false" "" WORKS, "Writes beyond a hard quota fail; with false no quota is checked.";
         "enableEagerACLCheck" "zookeeper.enableEagerACLCheck" BOOL, "false" "" ENSEMBLE, "The server a client is connected to checks ACLs before it forwards a write.";
         "DigestAuthenticationProvider.enabled" "zookeeper.DigestAuthenticationProvider.enabled" BOOL, "true" "" WORKS, "Offer the digest scheme.";
         "DigestAuthenticationProvider.superDigest" "zookeeper.DigestAuthenticationProvider.superDigest" SECRET, "" "" WORKS, "`user:base64` of a digest identity that is also the super user.";
         "DigestAuthenticationProvider.digestAlg" "zookeeper.DigestAuthenticationProvider.digestAlg" DIGESTS, "SHA1" "" WORKS, "Hash of the digest scheme; the same on all servers.";
         "IPAuthenticationProvider.usexforwardedfor" "zookeeper.IPAuthenticationProvider.usexforwardedfor" BOOL, "false" "" none("the address of an admin request is that of its socket: headers that claim another are never consulted"), "Take the address of an admin request from X-Forwarded-For.";
         "X509AuthenticationProvider.superUser" "zookeeper.X509AuthenticationProvider.superUser" TEXT, "" "" WORKS, "X.500 name of a client certificate that is the super user.";
-        "letAnySaslUserDoX" "zookeeper.letAnySaslUserDoX" TEXT, "" "" WORKS, "Every SASL user matches entries with this id; refused where a login is required.";
+        "letAnySaslUserDoX" "zookeeper.letAnySaslUserDoX" TEXT, "" "" WORKS, "Every SASL user matches entries with this id; refused where a SASL login is required.";
         "ensembleAuthName" "zookeeper.ensembleAuthName" LIST, "" "" WORKS, "Names a client may give with the ensemble scheme, if that provider is registered.";
         "authProvider.<n>" "zookeeper.authProvider.<n>" PROVIDERS, "" "" WORKS, "Register an authentication provider by its Java class; the built-in ones are known.";
         "acl.compare.shortName" "zookeeper.acl.compare.shortName" BOOL, "false" "" WORKS, "Compare SASL ids of ACLs by their first component only, within the default realm (a key of FusionInsight MRS).";
@@ -41,7 +41,7 @@ table! {
         "sessionRequireClientSASLAuth" "zookeeper.sessionRequireClientSASLAuth" BOOL, "false" "" WORKS, "Answer no request before the session is authenticated by SASL.";
         "enforce.auth.enabled" "zookeeper.enforce.auth.enabled" BOOL, "false" "" WORKS, "Answer no request before the session is authenticated by one of enforce.auth.schemes.";
         "enforce.auth.schemes" "zookeeper.enforce.auth.schemes" LIST, "" "" WORKS, "Schemes that enforce.auth.enabled accepts.";
-        "allowSaslFailedClients" "zookeeper.allowSaslFailedClients" BOOL, "false" "" WORKS, "Keep a connection open after its SASL exchange failed; refused where a login is required.";
+        "allowSaslFailedClients" "zookeeper.allowSaslFailedClients" BOOL, "false" "" WORKS, "Keep a connection open after its SASL exchange failed; refused where a SASL login is required.";
         "sasl.serverconfig" "zookeeper.sasl.serverconfig" TEXT, "Server" "" WORKS, "JAAS section of the server.";
         "kerberos.removeHostFromPrincipal" "zookeeper.kerberos.removeHostFromPrincipal" BOOL, "false" "" WORKS, "Drop /host from the SASL id.";
         "kerberos.removeRealmFromPrincipal" "zookeeper.kerberos.removeRealmFromPrincipal" BOOL, "false" "" WORKS, "Drop @REALM from the SASL id.";

@@ -13,7 +13,7 @@ table! {
     Area::ClientNet => {
         "clientPort" "" PORT, "" "port" WORKS, "Port of plain client connections; 0 takes any free one.";
         "clientPortAddress" "" HOST, "" "" WORKS, "Address the client port is bound to; unset is all addresses. Needs clientPort.";
-        "clientPortListenBacklog" "" from(-1), "-1" "connections" WORKS, "Backlog of the client listener; -1 leaves it to the operating system.";
+        "clientPortListenBacklog" "" from(-1), "-1" "connections" WORKS, "Backlog of the client listener; -1 is 1024.";
         "maxClientCnxns" "" ANY_INT, "60" "connections" WORKS, "Connections from one address; 0 or less is unlimited. Without a configuration file the default is 0.";
         "maxCnxns" "zookeeper.maxCnxns" ANY_INT, "0" "connections" WORKS, "Connections of one listener in all; 0 or less is unlimited.";
         "clientTcpKeepAlive" "zookeeper.clientTcpKeepAlive" BOOL, "false" "" WORKS, "TCP keep-alive on client connections.";

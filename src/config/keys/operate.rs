@@ -34,7 +34,7 @@ table! {
         "admin.auth.kerberos.principal" "zookeeper.admin.auth.kerberos.principal" TEXT, "HTTP" "" WORKS, "Principal in that keytab: its first component alone (any key of that service is taken), or a full principal.";
         "admin.auth.x509" "zookeeper.admin.auth.x509" BOOL, "false" "" WORKS, "Ask admin clients for a certificate; its subject is an identity of scheme x509. With admin.needClientAuth there is no connection without.";
         "admin.auth.digest" "zookeeper.admin.auth.digest" BOOL, "true" "" WORKS, "Take a user and password (HTTP Basic, or ZooKeeper's scheme digest) over TLS or from this machine.";
-        "admin.auth.read.<n>" "zookeeper.admin.auth.read.<n>" TEXT, "" "" WORKS, "An identity that may look, as scheme:id; the id * is everybody of the scheme.";
+        "admin.auth.read.<n>" "zookeeper.admin.auth.read.<n>" TEXT, "" "" WORKS, "An identity that may look, as scheme:id; the id * is everybody of a scheme other than digest.";
         "admin.auth.operate.<n>" "zookeeper.admin.auth.operate.<n>" TEXT, "" "" WORKS, "An identity that may also reset numbers, set the trace mask and shed connections.";
         "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "An identity that may also take and restore snapshots. Super users may, and whoever the ACL of / names with every right.";
     }
@@ -109,9 +109,9 @@ table! {
         "" "com.sun.security.onlyCheckRevocationOfEECert (security property)" BOOL, "false" "" NO_JVM, "Check only the end certificate for revocation.";
         "" "zookeeper.log.dir" PATH, "" "" SCRIPTS, "Log directory, set by the start script.";
         "" "zookeeper.log.file" TEXT, "" "" SCRIPTS, "Log file, set by the start script.";
-        "" "env:ZOOCFGDIR" ENV, "= conf beside bin" "" OPERATIONS, "Directory of the configuration.";
+        "" "env:ZOOCFGDIR" ENV, "= /etc/oxkeeper, else /etc/zookeeper/conf" "" OPERATIONS, "Directory of the configuration.";
         "" "env:ZOOCFG" ENV, "zoo.cfg" "" OPERATIONS, "Name of the configuration file.";
-        "" "env:ZOO_LOG_DIR" ENV, "= logs beside bin" "" OPERATIONS, "Directory of the log files.";
+        "" "env:ZOO_LOG_DIR" ENV, "= /var/log/oxkeeper" "" OPERATIONS, "Directory of the log files.";
         "" "env:ZOO_LOG_FILE" ENV, "= by user and host" "" OPERATIONS, "Name of the log file.";
         "" "env:ZOOPIDFILE" ENV, "= dataDir/zookeeper_server.pid" "" OPERATIONS, "File with the process id.";
         "" "env:ZK_SERVER_HEAP" ENV, "1000" "MiB" NO_JVM, "Heap of the server.";

@@ -30,8 +30,8 @@ table! {
         "fastleader.minNotificationInterval" "zookeeper.fastleader.minNotificationInterval" from(1), "200" "ms" WORKS, "First pause between election notifications.";
         "fastleader.maxNotificationInterval" "zookeeper.fastleader.maxNotificationInterval" from(1), "60000" "ms" WORKS, "Longest pause between election notifications.";
         "leader.maxTimeToWaitForEpoch" "zookeeper.leader.maxTimeToWaitForEpoch" ANY_INT, "-1" "ms" WORKS, "A leader that waits this long for a quorum gives up when one of its voters looks again; -1 takes initLimit alone.";
-        "leader.maxConcurrentSnapSyncs" "zookeeper.leader.maxConcurrentSnapSyncs" from(1), "10" "learners" WORKS, "Snapshots sent to observers at a time.";
-        "leader.maxConcurrentDiffSyncs" "zookeeper.leader.maxConcurrentDiffSyncs" from(1), "100" "learners" WORKS, "Differences sent to observers at a time.";
+        "leader.maxConcurrentSnapSyncs" "zookeeper.leader.maxConcurrentSnapSyncs" from(1), "10" "learners" WORKS, "Snapshots under way at which observers have to wait.";
+        "leader.maxConcurrentDiffSyncs" "zookeeper.leader.maxConcurrentDiffSyncs" from(1), "100" "learners" WORKS, "Differences under way at which observers have to wait.";
         "leader.closeSocketAsync" "zookeeper.leader.closeSocketAsync" BOOL, "false" "" none("closing a connection never holds a thread"), "Close connections to learners on another thread.";
         "learner.closeSocketAsync" "zookeeper.learner.closeSocketAsync" BOOL, "false" "" none("closing a connection never holds a thread"), "Close the connection to the leader on another thread.";
         "learner.asyncSending" "zookeeper.learner.asyncSending" BOOL, "false" "" none("sending never holds a thread"), "Send to the leader on another thread.";

@@ -11,13 +11,13 @@ const SHARE: Kind = Kind::Float(0.0, 1.0);
 
 table! {
     Area::Throttling => {
-        "globalOutstandingLimit" "zookeeper.globalOutstandingLimit" from(1), "1000" "requests" WORKS, "Requests of all clients in the server beyond which connections with pending requests are not read.";
-        "flushDelay" "zookeeper.flushDelay" long(0), "0" "ms" WORKS, "Hold a log flush back this long to collect a larger batch.";
+        "globalOutstandingLimit" "zookeeper.globalOutstandingLimit" from(1), "1000" "requests" WORKS, "Requests in the server beyond which connections with pending requests are not read; with n > 2 voters it is divided by n - 1.";
+        "flushDelay" "zookeeper.flushDelay" long(0), "0" "ms" WORKS, "Hold a log flush back until this long after the last one, to collect a larger batch.";
         "maxWriteQueuePollTime" "zookeeper.maxWriteQueuePollTime" long(0), "= flushDelay / 3" "ms" WORKS, "How long a held-back flush waits for the next request.";
-        "maxBatchSize" "zookeeper.maxBatchSize" ANY_INT, "1000" "requests" WORKS, "Flush the log after this many requests; 0 is no limit.";
+        "maxBatchSize" "zookeeper.maxBatchSize" ANY_INT, "1000" "requests" WORKS, "With flushDelay: requests at which a flush is held back no longer; 0 is no limit.";
         "request_throttle_max_requests" "zookeeper.request_throttle_max_requests" ANY_INT, "0" "requests" WORKS, "Requests in the server at which new ones are stalled; 0 is off.";
         "request_throttle_stall_time" "zookeeper.request_throttle_stall_time" from(1), "100" "ms" none("a stalled request goes on as soon as there is room, nothing polls for it"), "How long a stalled request waits before it is looked at again.";
-        "request_throttle_drop_stale" "zookeeper.request_throttle_drop_stale" BOOL, "true" "" WORKS, "Drop stale requests while others are stalled.";
+        "request_throttle_drop_stale" "zookeeper.request_throttle_drop_stale" BOOL, "true" "" WORKS, "With request_throttle_max_requests: drop stale requests.";
         "request_stale_latency_check" "zookeeper.request_stale_latency_check" BOOL, "false" "" WORKS, "A request older than its session's time-out is stale.";
         "request_stale_connection_check" "zookeeper.request_stale_connection_check" BOOL, "true" "" WORKS, "A request whose connection is closed is stale.";
         "request_throttler.shutdownTimeout" "zookeeper.request_throttler.shutdownTimeout" from(0), "10000" "ms" none("the end of the server has bounds of its own and takes at most 10 s"), "How long the end of the server waits for requests under way.";
@@ -30,7 +30,7 @@ table! {
         "connection_throttle_freeze_time" "zookeeper.connection_throttle_freeze_time" ANY_INT, "-1" "ms" WORKS, "Time between changes of the drop probability; -1 is off.";
         "connection_throttle_drop_increase" "zookeeper.connection_throttle_drop_increase" SHARE, "0.02" "probability" WORKS, "Step up of the drop probability.";
         "connection_throttle_drop_decrease" "zookeeper.connection_throttle_drop_decrease" SHARE, "0.002" "probability" WORKS, "Step down of the drop probability.";
-        "connection_throttle_decrease_ratio" "zookeeper.connection_throttle_decrease_ratio" SHARE, "0" "ratio" WORKS, "Share of tokens that has to be free before the drop probability falls.";
+        "connection_throttle_decrease_ratio" "zookeeper.connection_throttle_decrease_ratio" SHARE, "0" "ratio" WORKS, "The drop probability falls while at most this share of tokens is used.";
         "connection_throttle_weight_enabled" "zookeeper.connection_throttle_weight_enabled" BOOL, "false" "" WORKS, "Kinds of sessions cost different numbers of tokens.";
         "connection_throttle_global_session_weight" "zookeeper.connection_throttle_global_session_weight" from(1), "3" "tokens" WORKS, "Cost of a new global session; at least that of a local one.";
         "connection_throttle_local_session_weight" "zookeeper.connection_throttle_local_session_weight" from(1), "1" "tokens" WORKS, "Cost of a new local session.";

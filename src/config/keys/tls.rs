@@ -242,9 +242,9 @@ mod single {
             "client.certReload" "zookeeper.client.certReload" BOOL, "true" "" WORKS, "Read key store, trust store and revocation lists again when they change.";
             "netty.server.outstandingHandshake.limit" "zookeeper.netty.server.outstandingHandshake.limit" ANY_INT, "-1" "handshakes" WORKS, "TLS handshakes under way beyond which new connections are closed; -1 is the built-in bound.";
             "netty.server.earlyDropSecureConnectionHandshakes" "zookeeper.netty.server.earlyDropSecureConnectionHandshakes" BOOL, "false" "" WORKS, "Drop TLS connections while the server does not serve.";
-            "ssl.authProvider" "zookeeper.ssl.authProvider" TEXT, "x509" "" WORKS, "Scheme that names clients with certificates.";
+            "ssl.authProvider" "zookeeper.ssl.authProvider" TEXT, "x509" "" WORKS, "Scheme that names clients with certificates; only x509 is accepted.";
             "ssl.sslProvider" "zookeeper.ssl.sslProvider" word(&["JDK", "OPENSSL", "OPENSSL_REFCNT"]), "JDK" "" none("there is one TLS engine, built in"), "TLS engine of Java's Netty layer.";
-            "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "With true written out, DIGEST-MD5 is refused; the default forbids nothing.";
+            "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "DIGEST-MD5 is refused with true written out, and always in a FIPS build.";
         }
         Area::TlsQuorum => {
             "sslQuorum" "" BOOL, "false" "" WORKS, "TLS between servers.";
