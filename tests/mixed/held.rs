@@ -169,6 +169,8 @@ impl Held {
     /// # Errors
     /// One that stayed.
     pub fn end(self) -> Result<(), String> {
+        // A client without a connection cannot end its session, and this one has been idle since the last election.
+        self.again(|held| held.owner.wait(held.owner.client().sync("/held"))).map_err(|e| e.to_string())?;
         self.owner.close();
         for n in 0..EPHEMERALS {
             let path = format!("/held/e{n}");
