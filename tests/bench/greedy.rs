@@ -9,7 +9,7 @@
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -36,6 +36,7 @@ const CONNS: usize = 4;
 const BLOCKS: usize = 50;
 /// Gets a second of the others.
 const RATE: u32 = 2000;
+const CLOSE_XID: i32 = i32::MAX;
 
 /// Runs the rows. Beside each stand a client without a limit, and one that keeps to the limit by itself.
 pub fn run(
@@ -106,52 +107,64 @@ pub fn greedy(address: &str, rate: &str, size: &str, clients: &Clients) -> io::R
     let clients: Vec<_> =
         sessions.into_iter().map(|session| thread::spawn(move || ask(session, rate, size))).collect();
     io::stdin().read_to_end(&mut Vec::new())?;
-    let took = begun.elapsed().as_secs_f64();
-    // Clients end with the process: what they wait for may not come for a while.
-    let (done, refused) = (DONE.load(Relaxed), REFUSED.load(Relaxed));
-    drop(clients);
+    let per_second = |count: &AtomicU64| count.load(Relaxed) as f64 / begun.elapsed().as_secs_f64();
+    let (done, refused) = (per_second(&DONE), per_second(&REFUSED));
+    ENDED.store(true, Relaxed);
+    let mut close = Duration::ZERO;
+    for client in clients {
+        close = close.max(client.join().map_err(|_| io::Error::other("a client panicked"))??);
+    }
     println!(
-        "greedy client: {:.0} writes/s done, {:.0} refused, longest ping {} µs",
-        done as f64 / took,
-        refused as f64 / took,
-        LONGEST_PING.load(Relaxed)
+        "greedy client: {done:.0} writes/s done, {refused:.0} refused, longest ping {} µs, longest close {} µs",
+        LONGEST_PING.load(Relaxed),
+        close.as_micros()
     );
     io::stdout().flush()
 }
 
+static ENDED: AtomicBool = AtomicBool::new(false);
 static DONE: AtomicU64 = AtomicU64::new(0);
 static REFUSED: AtomicU64 = AtomicU64::new(0);
 static LONGEST_PING: AtomicU64 = AtomicU64::new(0);
 
-/// Sends blocks on a schedule, and a ping behind one of them each second; another thread takes the answers.
-fn ask(session: Session, rate: usize, size: usize) -> io::Result<()> {
-    let Session { stream, mut replies } = session;
-    let mut writer = stream.try_clone()?;
+/// Sends blocks on a schedule, a ping behind one of them each second, and a close behind the last; how long that took.
+fn ask(session: Session, rate: usize, size: usize) -> io::Result<Duration> {
+    let mut writer = session.stream.try_clone()?;
     let blocks = BLOCKS.min(rate / CONNS);
     let block = wire::set("/bench/s0", &vec![b'x'; size]).repeat(rate / CONNS / blocks);
-    let (pinged, pings) = mpsc::channel::<Instant>();
-    thread::spawn(move || -> io::Result<()> {
-        let mut stream = stream;
-        loop {
-            replies.fill(&mut stream)?;
-            while let Some(reply) = replies.next() {
-                if reply.xid >= 0 {
-                    if reply.err == 0 { &DONE } else { &REFUSED }.fetch_add(1, Relaxed);
-                } else if let Ok(due) = pings.recv() {
-                    LONGEST_PING.fetch_max(due.elapsed().as_micros() as u64, Relaxed);
-                }
-            }
-        }
-    });
+    let (pinged, pings) = mpsc::channel();
+    let reader = thread::spawn(move || take_answers(session, &pings));
     let begun = Instant::now();
     for n in 0u32.. {
         let due = begun + Duration::from_secs(1) / blocks as u32 * n;
         thread::sleep(due.saturating_duration_since(Instant::now()));
         writer.write_all(&block)?;
+        if ENDED.load(Relaxed) {
+            break;
+        }
         if (n as usize + 1).is_multiple_of(blocks) {
             pinged.send(due).map_err(io::Error::other)?;
             writer.write_all(&wire::ping())?;
         }
     }
-    Ok(())
+    let sent = Instant::now();
+    writer.write_all(&wire::request(CLOSE_XID, op::CLOSE, |_| {}))?;
+    reader.join().map_err(|_| io::Error::other("a reader panicked"))??;
+    Ok(sent.elapsed())
+}
+
+/// Counts answers until that of the close.
+fn take_answers(mut session: Session, pings: &mpsc::Receiver<Instant>) -> io::Result<()> {
+    loop {
+        session.replies.fill(&mut session.stream)?;
+        while let Some(reply) = session.replies.next() {
+            if reply.xid == CLOSE_XID {
+                return (reply.err == 0).then_some(()).ok_or_else(|| io::Error::other("a close was refused"));
+            } else if reply.xid >= 0 {
+                if reply.err == 0 { &DONE } else { &REFUSED }.fetch_add(1, Relaxed);
+            } else if let Ok(due) = pings.recv() {
+                LONGEST_PING.fetch_max(due.elapsed().as_micros() as u64, Relaxed);
+            }
+        }
+    }
 }

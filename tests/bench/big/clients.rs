@@ -152,23 +152,32 @@ pub fn one_path_changes(scene: &mut Scene<'_>, state: State) -> io::Result<Outco
     Ok(Outcome { notes: vec![format!("{} sessions", watchers.len())] })
 }
 
+/// Sessions beyond the limit of open files stay without a connection.
 pub fn open_idle(scene: &mut Scene<'_>) -> io::Result<State> {
+    let addresses = scene.trio.addresses()?;
+    let open = |count| crowd::open(&addresses, count, LIMIT.as_millis() as i32, &|_, _| Ok(()));
+    let count = scene.count(100_000);
+    let connected = count.min(crowd::most());
+    for first in (connected..count).step_by(1000) {
+        open((count - first).min(1000))?;
+    }
     let before = scene.memory()?;
-    let count = scene.count(100_000).min(crowd::most());
-    let idle = crowd::open(&scene.trio.addresses()?, count, SESSION_MS, &|_, _| Ok(()))?;
-    let each = scene.memory()?.saturating_sub(before) as f64 / count as f64;
+    let idle = open(connected)?;
+    let each = scene.memory()?.saturating_sub(before) as f64 / connected as f64;
     Ok(Box::new((idle, each)))
 }
 
 pub fn restart_all(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
     let (idle, each): (Vec<Session>, f64) = taken(state)?;
-    for n in 0..3 {
+    // The leader is the last one: the member that takes over still has its longest steps at the end.
+    let leader = scene.trio.leader()?;
+    for n in [leader + 1, leader + 2, leader].map(|n| n % 3) {
         scene.trio.terminate(n)?;
         scene.trio.ended(n)?;
         scene.trio.launch(n)?;
         scene.trio.wait(n)?;
     }
-    let count = idle.len();
-    drop(idle);
-    Ok(Outcome { notes: vec![format!("{count} sessions, {each:.0} bytes each in all members")] })
+    let (kept, connected) = (figure(scene.leader()?, "zk_global_sessions")?, idle.len());
+    let note = format!("{kept} sessions; {connected} were connected, {each:.0} bytes each in all members");
+    Ok(Outcome { notes: vec![note] })
 }

@@ -156,8 +156,8 @@ pub const EVENTS: &[Event] = &[
     },
     Event {
         id: "restarts",
-        title: "100,000 idle sessions, or as many as files may be open; every member is restarted, one after the other",
-        config: "",
+        title: "100,000 idle sessions; every member is restarted, one after the other",
+        config: "maxSessionTimeout=3600000\n",
         znodes: 0,
         prepare: clients::open_idle,
         run: clients::restart_all,

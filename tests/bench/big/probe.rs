@@ -218,11 +218,13 @@ pub fn longest_steps(ports: &[u16]) -> Option<String> {
     let longest = |series: &str, thread: &str| {
         let name = format!("oxkeeper_longest_step_{series}{{step=\"{thread}_");
         let samples = pages.lines().filter_map(|line| line.strip_prefix(&name)?.split_once("\"} "));
-        let seconds = samples.filter(|(step, _)| *step != "sync").filter_map(|(_, s)| s.parse().ok());
-        seconds.reduce(f64::max).map(|seconds| seconds * 1e3)
+        let samples = samples.filter(|(step, _)| *step != "sync");
+        let millis = samples.filter_map(|(step, seconds)| Some((step, seconds.parse::<f64>().ok()? * 1e3)));
+        millis.max_by(|a, b| a.1.total_cmp(&b.1))
     };
     let of = |thread| {
-        Some(format!("{thread} {:.0} ({:.1})", longest("seconds", thread)?, longest("cpu_seconds", thread)?))
+        let ((_, clock), (step, cpu)) = (longest("seconds", thread)?, longest("cpu_seconds", thread)?);
+        Some(format!("{thread} {clock:.0} ({cpu:.1} {step})"))
     };
     Some(format!("longest steps, ms (CPU): {}, {}, {}", of("core")?, of("disk")?, of("link")?))
 }
