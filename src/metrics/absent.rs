@@ -40,7 +40,7 @@ pub const ABSENT: &[&str] = &[
 
 const WATCHES: &str = "watches of a connection go with it, nothing waits to be cleaned";
 const CACHE: &str = "replies are written straight from the tree, there is no cache of them";
-const KEPT: &str = "a leader never queues what learners ask of it, so nothing is left out of a queue";
+const KEPT: &str = "requests of learners never enter the local queues, so nothing is left out of them";
 const POOL: &str = "what is committed is applied by the core itself, there is no pool of workers to wait for";
 
 /// Metrics that are there and stay at zero, with the reason.

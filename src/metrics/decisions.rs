@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use super::kinds::Counter;
 use super::slots::Pool;
-use crate::types::decision::{Decision, DecisionSink, Operation, Outcome};
+use crate::error::Code;
+use crate::types::decision::{Operation, Outcome};
 
 /// The name of the series.
 pub const NAME: &str = "oxkeeper_decisions";
@@ -32,6 +33,14 @@ impl DecisionCounts {
         self.counters.get(operation as usize * Outcome::ALL.len() + outcome as usize)
     }
 
+    /// A request was answered with `code`.
+    #[inline]
+    pub fn count(&self, operation: Operation, code: Code) {
+        if let Some(counter) = self.counter(operation, Outcome::of(code)) {
+            counter.inc();
+        }
+    }
+
     /// How often `operation` ended so.
     pub fn get(&self, operation: Operation, outcome: Outcome) -> u64 {
         self.counter(operation, outcome).map_or(0, Counter::get)
@@ -44,25 +53,14 @@ impl DecisionCounts {
     }
 }
 
-impl DecisionSink for DecisionCounts {
-    #[inline]
-    fn decided(&self, decision: &Decision<'_>) {
-        if let Some(counter) = self.counter(decision.operation, decision.outcome) {
-            counter.inc();
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Code;
-    use crate::types::decision::Who;
 
     #[test]
     fn decisions_are_counted_by_operation_and_outcome() {
         let counts = DecisionCounts::default();
-        let decide = |op, code| counts.decided(&Decision::new(Who::default(), op, code, 0));
+        let decide = |op, code| counts.count(op, code);
         decide(Operation::GetData, Code::Ok);
         decide(Operation::GetData, Code::NoAuth);
         decide(Operation::GetData, Code::NoAuth);

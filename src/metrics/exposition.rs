@@ -236,7 +236,7 @@ mod tests {
     use super::super::table::Provider;
     use super::*;
     use crate::error::Code;
-    use crate::types::decision::{Decision, DecisionSink as _, Operation, Who};
+    use crate::types::decision::Operation;
 
     #[test]
     fn the_exposition_has_zookeepers_names_types_and_quantiles() {
@@ -245,8 +245,7 @@ mod tests {
         metrics.readlatency.record(1);
         metrics.read_per_namespace.record("a\"b", 9);
         metrics.commit_count.add(3);
-        let decision = Decision::new(Who::default(), Operation::GetData, Code::NoAuth, 0);
-        metrics.decisions.decided(&decision);
+        metrics.decisions.count(Operation::GetData, Code::NoAuth);
         let gauges = Gauges {
             znode_count: 5,
             avg_latency: 0.5,

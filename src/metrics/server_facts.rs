@@ -144,16 +144,16 @@ own_rows! {
     "oxkeeper_audit_enabled" "gauge" "" "1 while there is an audit log.";
     "oxkeeper_serving" "gauge" "" "1 while clients are served.";
     "oxkeeper_mode" "gauge" "mode" "1 for what this server is: standalone, leader, follower, observer, or read-only (any member without a leader).";
-    "oxkeeper_decisions" "counter" "operation, result" "Decisions by operation and outcome.";
-    "oxkeeper_logins" "counter" "mechanism" "Logins by SASL.";
-    "oxkeeper_login_refusals" "counter" "reason" "Refused logins and requests without a login, by the code of the reason.";
+    "oxkeeper_decisions" "counter" "operation, result" "Answered requests by operation and outcome.";
+    "oxkeeper_logins" "counter" "mechanism" "Client logins by SASL.";
+    "oxkeeper_login_refusals" "counter" "reason" "Refused logins and requests without a login on client ports, by reason.";
     "oxkeeper_logins_by_key" "counter" "key" "Kerberos logins by service principal and key number of the ticket: a key that is counted no more can leave the keytab.";
     "oxkeeper_client_clock_skew_ms" "gauge" "furthest" "Furthest clocks of clients that were let in, ahead and behind.";
     "oxkeeper_digest_md5_without_tls" "counter" "" "Logins by DIGEST-MD5 over connections without TLS.";
     "oxkeeper_sessions_without_login" "gauge" "" "Sessions without a login, where one is required.";
-    "oxkeeper_tls_refused" "counter" "reason" "Refused TLS handshakes, by the code of the reason.";
-    "oxkeeper_tls_reloads" "counter" "" "Exchanges of keys, trust and revocation lists.";
-    "oxkeeper_tls_reload_failures" "counter" "" "Changed TLS files that could not be used.";
+    "oxkeeper_tls_refused" "counter" "reason" "Refused TLS handshakes on client and HTTP ports, by reason.";
+    "oxkeeper_tls_reloads" "counter" "" "Reloads of TLS files of client and HTTP ports.";
+    "oxkeeper_tls_reload_failures" "counter" "" "Failed reloads of TLS files of client and HTTP ports.";
 }
 
 /// Families of everything here.

@@ -60,12 +60,9 @@ impl Node {
             return;
         }
         let mut sessions = self.shared.sessions.lock();
-        let known = match &self.role {
-            RoleState::Learning(_) => sessions.remove(id),
-            _ => sessions.get(id).cloned(),
-        };
-        if let Some(session) = known {
-            session.set_global();
+        sessions.set_global(id);
+        if let RoleState::Learning(_) = self.role {
+            sessions.remove(id);
         }
     }
 

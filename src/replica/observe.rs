@@ -10,6 +10,7 @@ use super::store::Store;
 use crate::auth::sasl::Refusal;
 use crate::error::Code;
 use crate::proto::{EventKind, OpCode};
+use crate::tree::QuotaExceeded;
 use crate::types::decision::Decision;
 use crate::types::stages::StageTimes;
 use crate::types::{ServerId, ServerRole, SessionId, Zxid};
@@ -150,11 +151,8 @@ pub enum Event<'a> {
         /// Why, one clause for the log.
         why: &'static str,
     },
-    /// A hard quota refused an operation.
-    QuotaExceeded {
-        /// Top-level component of the path.
-        namespace: &'a str,
-    },
+    /// An operation goes beyond a quota; a hard one refuses it.
+    QuotaExceeded(&'a QuotaExceeded),
 }
 
 /// An applied transaction, as numbers.

@@ -200,6 +200,7 @@ impl Node {
         Some(make(&mut Admission {
             config: &shared.config,
             store: &store,
+            observer: &*shared.observer,
             sessions: &mut sessions,
             outstanding: &mut self.proposer.outstanding,
             txn_pool: &mut self.proposer.txn_pool,

@@ -31,6 +31,7 @@ impl Node {
             let store = self.shared.store();
             assert!(store.tree.last_zxid() < first, "a new leader's epoch is behind its own history");
             let mut tracker = self.shared.sessions.lock();
+            tracker.reserve(store.sessions.len());
             let known = self.sessions.silence.take().filter(|known| known.is_before(epoch));
             for (id, timeout) in &store.sessions {
                 let id = SessionId(*id);

@@ -32,7 +32,7 @@ pub struct Shared {
     pub(super) outstanding: AtomicUsize,
     /// Bytes of the large ones among them.
     outstanding_bytes: AtomicUsize,
-    observer: Arc<dyn Observe>,
+    pub(super) observer: Arc<dyn Observe>,
     /// Somebody wants decisions.
     audited: bool,
 }

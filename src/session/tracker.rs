@@ -8,7 +8,7 @@
 //! * Deadlines are rounded up to the next multiple of the tick, as in Java.
 
 use crate::types::{Instant, SessionId, mutant};
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -97,6 +97,8 @@ pub type ExpirySets = Vec<(u64, Vec<SessionId>)>;
 pub struct Tracker {
     tick_ms: u64,
     sessions: HashMap<SessionId, Arc<Session>>,
+    /// Those that no applied transaction has made global.
+    locals: HashSet<SessionId>,
     buckets: BTreeMap<u64, Vec<SessionId>>,
     last_look: Instant,
 }
@@ -105,7 +107,13 @@ impl Tracker {
     /// `tick` is tickTime: the width of a bucket.
     pub fn new(tick: Duration, now: Instant) -> Tracker {
         let tick_ms = u64::try_from(tick.as_millis()).unwrap_or(u64::MAX).max(1);
-        Tracker { tick_ms, sessions: HashMap::new(), buckets: BTreeMap::new(), last_look: now }
+        Tracker {
+            tick_ms,
+            sessions: HashMap::new(),
+            locals: HashSet::new(),
+            buckets: BTreeMap::new(),
+            last_look: now,
+        }
     }
 
     /// Tracks a session with a full time-out from now; a known one is touched instead.
@@ -115,6 +123,7 @@ impl Tracker {
 
     /// [`Tracker::track`] for a session that no other server shall know.
     pub fn track_local(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
+        self.locals.insert(id);
         self.begin(id, timeout_ms, true, now)
     }
 
@@ -161,12 +170,26 @@ impl Tracker {
 
     /// The close is committed, or somebody else keeps its time from now on.
     pub fn remove(&mut self, id: SessionId) -> Option<Arc<Session>> {
+        self.locals.remove(&id);
         self.sessions.remove(&id)
+    }
+
+    /// The transaction that makes a session global is applied.
+    pub fn set_global(&mut self, id: SessionId) {
+        self.locals.remove(&id);
+        if let Some(session) = self.sessions.get(&id) {
+            session.set_global();
+        }
+    }
+
+    /// Makes room for so many more sessions: growing step by step costs more than entering them.
+    pub fn reserve(&mut self, sessions: usize) {
+        self.sessions.reserve(sessions);
     }
 
     /// Sessions that only this server knows.
     pub fn locals(&self) -> usize {
-        self.sessions.values().filter(|s| s.is_local()).count()
+        self.locals.len()
     }
 
     /// Number of sessions.

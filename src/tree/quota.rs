@@ -165,17 +165,8 @@ pub(super) fn quota_of(parent: &str) -> Option<&str> {
 }
 
 impl Tree {
-    /// Would a change go beyond a hard limit? `bytes_diff` is the change of data length,
-    /// `count_diff` 1 for a create and 0 for a set. Only what is applied counts, as in
-    /// ZooKeeper. The caller asks only with `enforceQuota`.
-    pub fn quota_check(&self, path: &str, bytes_diff: i64, count_diff: i64) -> Result<(), QuotaExceeded> {
-        match self.quota_excess(path, bytes_diff, count_diff).into_iter().find(|e| e.hard) {
-            Some(excess) => Err(excess),
-            None => Ok(()),
-        }
-    }
-
-    /// Every limit, soft and hard, that a change would go beyond: nodes, then bytes.
+    /// Every limit, soft and hard, that a change would go beyond: nodes, then bytes. `bytes_diff` is the change of data
+    /// length, `count_diff` 1 for a create and 0 for a set. Only what is applied counts, as in ZooKeeper.
     pub fn quota_excess(&self, path: &str, bytes_diff: i64, count_diff: i64) -> Vec<QuotaExceeded> {
         let mut found = Vec::new();
         let Some(quota_path) = self.quotas.nearest(path) else { return found };

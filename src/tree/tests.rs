@@ -272,16 +272,18 @@ fn usage_is_counted_when_its_node_comes_and_followed_from_then_on() {
 fn hard_limits_refuse_and_soft_ones_only_tell() {
     let mut t = tree();
     quota(&mut t, "count=2,bytes=8=;countHardLimit=3");
-    assert_eq!(t.quota_check("/q/n", 4, 1), Ok(()));
     let soft = t.quota_excess("/q/n", 4, 1);
     assert_eq!(soft.len(), 1);
     assert_eq!((soft[0].kind, soft[0].hard, soft[0].usage, soft[0].limit), (QuotaKind::Bytes, false, 9, 8));
     apply(&mut t, 6, kind::CREATE, &create("/q/n", "", -1));
-    let hard = t.quota_check("/q/n/m", 0, 1).unwrap_err();
+    let hard = t.quota_excess("/q/n/m", 0, 1).into_iter().find(|e| e.hard).unwrap();
     assert_eq!((hard.kind, hard.usage, hard.limit), (QuotaKind::Count, 4, 3));
     assert_eq!((hard.namespace.as_str(), hard.quota_path.as_str()), ("q", "/q"));
-    assert_eq!(t.quota_check("/q/n", 100, 0), Ok(()), "the soft limit of bytes does not refuse");
-    assert_eq!(t.quota_check("/other", 1 << 40, 1), Ok(()));
+    assert!(
+        t.quota_excess("/q/n", 100, 0).iter().all(|e| !e.hard),
+        "the soft limit of bytes does not refuse"
+    );
+    assert_eq!(t.quota_excess("/other", 1 << 40, 1), []);
     let sums = &t.quota_sums()["q"];
     assert_eq!((sums.limits, sums.usage), (Some((3, 8)), Some((3, 5))));
 }

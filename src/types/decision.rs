@@ -1,8 +1,7 @@
 //! The event as which every decision of the server leaves: done, denied, failed.
 //!
 //! Below the sans-IO line nothing is logged or counted; whoever answers a
-//! request makes one [`Decision`] of it and hands it to the [`DecisionSink`]s
-//! (metrics, audit log).
+//! request makes one [`Decision`] of it and hands it to the audit log.
 //!
 //! # Invariants
 //!
@@ -274,28 +273,6 @@ pub struct RecordsOfZnode {
     pub newest: Vec<Recorded>,
     /// There may be older ones.
     pub cut: bool,
-}
-
-/// Takes decisions. Called where requests are answered: must not wait.
-pub trait DecisionSink: Send + Sync {
-    /// Takes one decision.
-    fn decided(&self, decision: &Decision<'_>);
-}
-
-/// Hands each decision to several sinks, in order.
-#[derive(Default)]
-pub struct Sinks(pub Vec<Box<dyn DecisionSink>>);
-
-impl DecisionSink for Sinks {
-    fn decided(&self, decision: &Decision<'_>) {
-        self.0.iter().for_each(|sink| sink.decided(decision));
-    }
-}
-
-impl<S: DecisionSink + ?Sized> DecisionSink for std::sync::Arc<S> {
-    fn decided(&self, decision: &Decision<'_>) {
-        (**self).decided(decision);
-    }
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ pub use reconfig::Standing;
 
 use super::changes::{Mark, OutstandingChanges};
 use super::config::ReplicaConfig;
+use super::observe::{Event, Observe};
 use super::store::Store;
 use super::txn_pool::TxnPool;
 use crate::auth::rules::{PartOf, part_of, rule};
@@ -34,6 +35,7 @@ use std::cell::OnceCell;
 pub(super) struct Admission<'a> {
     pub config: &'a ReplicaConfig,
     pub store: &'a Store,
+    pub observer: &'a dyn Observe,
     pub sessions: &'a mut Tracker,
     pub outstanding: &'a mut OutstandingChanges,
     /// Memory for the transaction.
@@ -200,7 +202,13 @@ impl Admission<'_> {
         if !self.config.enforce_quota || mutant::on("quota-ignored") {
             return Ok(());
         }
-        self.store.tree.quota_check(path, bytes, count).map_err(|_| Refusal(Code::QuotaExceeded))
+        for excess in &self.store.tree.quota_excess(path, bytes, count) {
+            self.observer.note(&Event::QuotaExceeded(excess));
+            if excess.hard {
+                return Err(Code::QuotaExceeded.into());
+            }
+        }
+        Ok(())
     }
 
     fn may_grow(&self) -> Result<(), Refusal> {

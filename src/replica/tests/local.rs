@@ -92,3 +92,18 @@ fn its_server_alone_keeps_its_time() {
         assert_eq!(refused.unwrap().session_id, 0);
     }
 }
+
+#[test]
+fn a_session_counts_as_local_until_it_is_upgraded_or_closed() {
+    let mut e = ensemble(true);
+    let counts = |e: &mut Ensemble| {
+        let shared = &e.leader().shared;
+        (shared.with_sessions(|all| all.locals()), shared.store().sessions.len())
+    };
+    let (upgraded, closed) = (e.connect(0), e.connect(0));
+    assert_eq!(counts(&mut e), (2, 0));
+    assert_eq!(e.ask(0, &upgraded, OpCode::Create, &create("/e", 1)), 0);
+    assert_eq!(counts(&mut e), (1, 1));
+    assert_eq!(e.ask(0, &closed, OpCode::CloseSession, &Request::CloseSession), 0);
+    assert_eq!(counts(&mut e), (0, 1));
+}

@@ -81,6 +81,8 @@ impl Snapshots {
         let taken = match front.snapshots() {
             Some(service) => service.take().and_then(|written| {
                 let opened = File::open(&written.path).and_then(|file| Ok((file.metadata()?.len(), file)));
+                // The thread of snapshots counts its own failures.
+                let opened = opened.inspect_err(|_| front.metrics.snapshot_error_count.inc());
                 opened.map(|(size, file)| (written.zxid, size, file)).map_err(|e| format!("disk: {e}"))
             }),
             None => Err("the server does not serve yet".to_owned()),
@@ -88,7 +90,6 @@ impl Snapshots {
         let (zxid, size, file) = match taken {
             Ok(taken) => taken,
             Err(why) => {
-                front.metrics.snapshot_error_count.inc();
                 return answer(name, StatusCode::INTERNAL_SERVER_ERROR, Fields::new(), Some(&why));
             }
         };

@@ -53,9 +53,10 @@ pub fn gauges(front: &Front) -> Gauges {
     }
     let shared = &serving.shared;
     gauges.outstanding_requests = int(shared.outstanding());
-    gauges.global_sessions = int(shared.with_sessions(|tracker| tracker.len()));
+    gauges.local_sessions = int(shared.with_sessions(|tracker| tracker.locals()));
     gauges.watch_count = int(shared.with_watches(|watches| watches.count()));
     let store = shared.store();
+    gauges.global_sessions = int(store.sessions.len());
     gauges.znode_count = int(store.tree.node_count());
     gauges.ephemerals_count = int(store.tree.ephemerals_count());
     gauges.approximate_data_size = int(store.tree.approximate_data_size());

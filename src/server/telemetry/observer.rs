@@ -11,6 +11,7 @@ use std::sync::Arc;
 use tracing::{debug, error, info, warn};
 
 use super::audit::Audit;
+use super::log_limit::LogLimit;
 use super::request_metrics::{RequestMetrics, aged};
 use crate::auth::sasl::{Mechanism, Refusal};
 use crate::config::Settings;
@@ -19,9 +20,10 @@ use crate::limits::FREED_AT_ONCE;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::proto::EventKind;
-use crate::replica::{Conn, Event, Observe, SessionEvent, Store};
+use crate::replica::{Conn, Event, Observe, SessionEvent, Store, operation_of};
 use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
+use crate::tree::QuotaExceeded;
 use crate::types::SessionId;
 use crate::types::decision::Decision;
 
@@ -31,6 +33,9 @@ pub struct Observer {
     /// The audit log; `None` when it is off.
     audit: Option<Audit>,
     refusals: RefusalLog,
+    /// A member that loses its role drops all its connections in one step.
+    drop_lines: LogLimit,
+    quota_lines: LogLimit,
     measures: RequestMetrics,
     /// Is there a name that clients of the `ensemble` scheme have to say?
     named: bool,
@@ -41,7 +46,18 @@ impl Observer {
     pub fn new(metrics: Arc<Metrics>, audit: Option<Audit>, settings: &Settings) -> Observer {
         let measures = RequestMetrics::new(Arc::clone(&metrics), settings);
         let named = !settings.auth.ensemble_auth_names.is_empty();
-        Observer { metrics, audit, refusals: RefusalLog::default(), measures, named }
+        let (refusals, drop_lines, quota_lines) = Default::default();
+        Observer { metrics, audit, refusals, drop_lines, quota_lines, measures, named }
+    }
+
+    fn quota_exceeded(&self, excess: &QuotaExceeded) {
+        let QuotaExceeded { quota_path, namespace, kind, hard, usage, limit } = excess;
+        if *hard {
+            self.metrics.quota_exceeded_error_per_namespace.add(namespace, 1);
+        }
+        if let Some(suppressed) = self.quota_lines.passes(clock::mono()) {
+            warn!(path = quota_path, ?kind, usage, limit, hard, suppressed, "Quota exceeded");
+        }
     }
 
     fn logged_in(&self, conn: &Conn, scheme: &str, principal: Option<&str>) {
@@ -135,6 +151,7 @@ impl Observe for Observer {
         match *event {
             Event::Answered { conn, op, path, code, ref stages, bytes } => {
                 self.measures.answered(conn, op, path, stages, bytes);
+                self.metrics.decisions.count(operation_of(op), code);
                 if code == Code::Ok {
                     self.measures.read_by_namespace(op, path, bytes);
                 }
@@ -179,13 +196,14 @@ impl Observe for Observer {
                 error!(%zxid, expected, found, "bug: the tree's digest differs from the transaction's");
             }
             Event::Dropped { conn, why } => {
-                info!(session = %conn.session_id(), peer = %conn.peer, "connection dropped: {why}");
+                if let Some(suppressed) = self.drop_lines.passes(clock::mono()) {
+                    info!(session = %conn.session_id(), peer = %conn.peer, suppressed, "connection dropped: {why}");
+                }
             }
-            Event::QuotaExceeded { namespace } => {
-                self.metrics.quota_exceeded_error_per_namespace.add(namespace, 1);
-            }
+            Event::QuotaExceeded(excess) => self.quota_exceeded(excess),
         }
     }
+
     fn audits(&self) -> bool {
         self.audit.is_some()
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{PROVIDER, ask, families, get, raw, value};
 use crate::need;
 use crate::support::{Kind, Server, Spec, ports};
+use crate::wire::Wire;
 
 fn start(kind: Kind, more: &[&str]) -> Result<(Server, u16), String> {
     let port = ports::free();
@@ -103,4 +104,31 @@ fn packed_where_asked_and_bounded_always() {
         }
         assert!(get(port, "/metrics").is_ok());
     }
+}
+
+#[test]
+fn exceeded_quotas_are_logged_and_refusals_counted() {
+    let (server, port) = start(Kind::Oxkeeper, &["enforceQuota=true"]).expect("it starts");
+    let mut wire = Wire::connect(server.port(), 30_000).unwrap();
+    let mut create = |path: String, data: &str| wire.create(&path, data.as_bytes(), 0).unwrap();
+    for (top, limits, code) in [
+        ("soft", "count=1,bytes=-1", 0),
+        ("hard", "count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit=1", -125),
+    ] {
+        assert_eq!(create(format!("/{top}"), ""), 0);
+        for (name, data) in [("", ""), ("/zookeeper_limits", limits), ("/zookeeper_stats", "count=0,bytes=0")]
+        {
+            assert_eq!(create(format!("/zookeeper/quota/{top}{name}"), data), 0);
+        }
+        assert_eq!(create(format!("/{top}/child"), ""), code);
+        let path = format!("/{top}");
+        assert!(
+            server.logged(&path).lines().any(|line| line.contains("Quota exceeded") && line.contains(&path))
+        );
+    }
+    assert_eq!(create("/behind-all-counts".to_owned(), ""), 0);
+    let page = get(port, "/metrics").expect("a page").replace(",}", "}");
+    let refused = |top| value(&page, &format!("quota_exceeded_error_per_namespace{{key=\"{top}\"}}"));
+    assert_eq!((refused("soft"), refused("hard")), (None, Some(1.0)));
+    assert_eq!(value(&page, "oxkeeper_decisions{operation=\"create\",result=\"denied\"}"), Some(1.0));
 }
