@@ -325,6 +325,7 @@ fn configure(side: &TlsSide, role: &Role, material: &Material) -> Result<Current
     let resolver = Arc::new(rustls::sign::SingleCertAndKey::from(own));
     let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(resolver);
     config.require_ems = FIPS;
+    config.ignore_client_order = !side.ciphersuites.is_empty();
     config.session_storage = match role {
         Role::Client | Role::Http { .. } => ServerSessionMemoryCache::new(TLS_SESSIONS),
         Role::Quorum { .. } => Arc::new(NoServerSessionStorage {}),

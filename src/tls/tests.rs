@@ -185,6 +185,20 @@ async fn exactly_the_listed_versions_meet() {
 }
 
 #[tokio::test]
+async fn the_order_of_the_servers_list_chooses_the_suite() {
+    let bench = Bench::new();
+    let suites = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384"].map(str::to_owned);
+    let server = TlsSide { ciphersuites: suites.to_vec(), ..bench.server() };
+    let client = TlsSide { ciphersuites: suites.into_iter().rev().collect(), ..bench.client() };
+    let server = ServerTls::new(&server, Role::Client).unwrap().0;
+    let client = ClientTls::new(&client, &Role::Client).unwrap().0;
+    let (ours, theirs) = tokio::io::duplex(64 << 10);
+    let (accepted, _client) = tokio::join!(server.accept(ours, from()), client.connect(theirs, "localhost"));
+    let suite = accepted.unwrap().0.get_ref().1.negotiated_cipher_suite().unwrap();
+    assert_eq!(suite.suite(), rustls::CipherSuite::TLS13_AES_128_GCM_SHA256);
+}
+
+#[tokio::test]
 async fn client_auth_is_needed_wanted_or_left_out() {
     let bench = Bench::new();
     let nobody = TlsSide { key_store: Default::default(), ..bench.client() };
