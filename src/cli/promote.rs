@@ -29,7 +29,7 @@ const SWITCH_GIVEN_UP: Duration = Duration::from_millis(SWITCH_TIMEOUT_MS + HEAR
 #[derive(Debug, Clone, Args)]
 pub struct PromoteArgs {
     /// The server's rescue.socket
-    #[arg(long, value_name = "PATH", default_value = "/run/oxkeeper/rescue.sock")]
+    #[arg(long, value_name = "PATH", default_value = rescue::default_socket())]
     socket: PathBuf,
     /// Print the plan and change nothing
     #[arg(long)]

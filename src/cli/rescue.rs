@@ -15,6 +15,18 @@ use clap::Args;
 use crate::config::EXIT_BAD_CONFIG;
 use crate::limits::{RESCUE_ANSWER, RESCUE_PATIENCE_MS};
 
+/// The socket of the manual's examples, and that of the packaged zoo.cfg.
+const USUAL_SOCKETS: [&str; 2] = ["/run/oxkeeper/rescue.sock", "/run/oxkeeper/rescue.socket"];
+
+/// The default of `--socket`.
+pub(super) fn default_socket() -> &'static str {
+    usual_socket(|path| Path::new(path).exists())
+}
+
+fn usual_socket(exists: impl Fn(&str) -> bool) -> &'static str {
+    USUAL_SOCKETS.into_iter().find(|path| exists(path)).unwrap_or(USUAL_SOCKETS[0])
+}
+
 /// Give one session super rights for some minutes (root only, on the server's machine)
 ///
 /// For the case that nobody can change an ACL any more. The server has to have the key
@@ -22,7 +34,7 @@ use crate::limits::{RESCUE_ANSWER, RESCUE_PATIENCE_MS};
 #[derive(Debug, Clone, Args)]
 pub struct RescueArgs {
     /// The server's rescue.socket
-    #[arg(long, value_name = "PATH", default_value = "/run/oxkeeper/rescue.sock")]
+    #[arg(long, value_name = "PATH", default_value = default_socket())]
     pub socket: PathBuf,
     /// The session, as `cons` and `dump` show it
     #[arg(long, value_name = "0x…")]
@@ -71,4 +83,17 @@ fn exchange(socket: &Path, request: &str) -> io::Result<String> {
     let mut answer = String::new();
     stream.take(RESCUE_ANSWER).read_to_string(&mut answer)?;
     Ok(answer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_socket_of_a_packaged_server_is_found_without_a_flag() {
+        let mut lines = include_str!("../../packaging/etc/zoo.cfg").lines();
+        let packaged = lines.find_map(|line| line.strip_prefix("rescue.socket=")).expect("a socket");
+        assert_eq!(usual_socket(|path| path == packaged), packaged);
+        assert_eq!([usual_socket(|_| true), usual_socket(|_| false)], ["/run/oxkeeper/rescue.sock"; 2]);
+    }
 }

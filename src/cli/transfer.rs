@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::rescue::{ask, print};
+use super::rescue::{ask, default_socket, print};
 
 /// Hand the leadership over to another member (root only, on the leader's machine)
 ///
@@ -18,7 +18,7 @@ use super::rescue::{ask, print};
 #[derive(Debug, Clone, Args)]
 pub struct TransferArgs {
     /// The server's rescue.socket
-    #[arg(long, value_name = "PATH", default_value = "/run/oxkeeper/rescue.sock")]
+    #[arg(long, value_name = "PATH", default_value = default_socket())]
     pub socket: PathBuf,
     /// The number of the member that shall lead; without it, the one that is furthest
     #[arg(long, value_name = "N")]

@@ -64,6 +64,7 @@ const DIRECTIVES: &[(&str, u32)] = &[
     ("StartLimitIntervalSec", 230),
     ("StateDirectory", 235),
     ("StateDirectoryMode", 235),
+    ("SupplementaryGroups", 1),
     ("SystemCallArchitectures", 209),
     ("SystemCallErrorNumber", 209),
     ("SystemCallFilter", 187),
@@ -152,6 +153,12 @@ fn the_unit_says_what_the_server_does() {
     ] {
         assert!(config.contains(&format!("{directory}{}", unit[key])), "{key}");
     }
+}
+
+#[test]
+fn the_account_of_zookeeper_may_read_what_its_command_names() {
+    let unit: BTreeMap<_, _> = directives("zookeeper.conf").into_iter().collect();
+    assert!(!unit["ExecStart"].contains("/etc/oxkeeper/") || unit["SupplementaryGroups"] == "oxkeeper");
 }
 
 /// A root with the unit and, if it is named, a drop-in; what `systemd-analyze security` says of its exposure.

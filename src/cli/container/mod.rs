@@ -25,6 +25,8 @@ use crate::config::EXIT_BAD_CONFIG;
 const BITNAMI: &str = "/bitnami/zookeeper";
 /// Scripts of ZooKeeper that are links to this program in the image.
 pub const SCRIPTS: [&str; 2] = ["zkServer.sh", "zkCli.sh"];
+const COMMANDS: &str = "there are zkServer.sh start-foreground, zkServer.sh status and zkCli.sh, and every command of \
+                        oxkeeper with --entrypoint oxkeeper";
 
 /// Runs what a container was started with; its exit code.
 pub fn run(words: &[String]) -> i32 {
@@ -35,10 +37,13 @@ pub fn run(words: &[String]) -> i32 {
         ["zkCli.sh", rest @ ..] => {
             shell::run(&rest.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
         }
+        ["--help" | "-h"] => {
+            println!("The entry point of the image. Without a command it serves; {COMMANDS}.");
+            0
+        }
         other => {
             eprintln!(
-                "oxkeeper container: {} is not in this image; there are zkServer.sh start-foreground, zkServer.sh status \
-                 and zkCli.sh, and every command of oxkeeper with --entrypoint oxkeeper",
+                "oxkeeper container: {} is not in this image; {COMMANDS}",
                 other.join(" ").escape_debug()
             );
             EXIT_BAD_CONFIG
