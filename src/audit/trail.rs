@@ -251,9 +251,14 @@ impl Writer {
         self.metrics.own.audit_unwritable.set(1);
         self.queue.stuck(true);
         if self.required {
+            let cure = if self.unsure {
+                "check its disk and restart"
+            } else {
+                "make room or correct the file's rights"
+            };
             error!(
                 "disk: the audit log cannot be written: {why}; nothing is served until it can \
-                 (audit.required=true): make room or correct the file's rights"
+                 (audit.required=true): {cure}"
             );
             self.notices.service(false);
         } else {

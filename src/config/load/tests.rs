@@ -57,6 +57,15 @@ fn with(lines: &str) -> String {
 }
 
 #[test]
+fn a_required_audit_record_is_never_dropped() {
+    for required in [false, true] {
+        let lines =
+            format!("audit.enable=true\naudit.file=/a\naudit.whenFull=drop\naudit.required={required}");
+        assert_eq!(load_text(&with(&lines)).settings.expect("it starts").audit.drop_when_full, !required);
+    }
+}
+
+#[test]
 fn a_second_site_is_made_of_observers() {
     let site = |lines: &str| {
         let members = "initLimit=5\nsyncLimit=2\nserver.1=a:1:2\nserver.2=b:1:2\nserver.4=d:1:2:observer\nserver.5=e:1:2:observer";

@@ -257,7 +257,7 @@ pub struct Audit {
     pub file_max_size_mb: u32,
     /// `audit.file.maxCount`, the newest among them.
     pub file_max_count: u32,
-    /// `audit.whenFull` is `drop`, not `block`.
+    /// `audit.whenFull` is `drop`. Never with `audit.required`: a reply would wait for a dropped record for good.
     pub drop_when_full: bool,
     /// `audit.required`: no reply leaves before its record is on the disk.
     pub required: bool,
@@ -271,7 +271,7 @@ impl Audit {
             file: given.path("audit.file"),
             file_max_size_mb: given.number("audit.file.maxSizeMB"),
             file_max_count: given.number("audit.file.maxCount"),
-            drop_when_full: given.word("audit.whenFull") == "drop",
+            drop_when_full: given.word("audit.whenFull") == "drop" && !given.flag("audit.required"),
             required: given.flag("audit.required"),
         }
     }
