@@ -36,6 +36,9 @@ pub fn named(loaded: &Loaded, settings: &Settings) -> Vec<SecretFile> {
             files.insert(keytab, "a keytab");
         }
     }
+    for keytab in [&settings.auth.kerberos_keytab, &settings.admin.auth.kerberos_keytab] {
+        files.extend(keytab.clone().map(|path| (path, "a keytab")));
+    }
     for side in [&settings.tls.client, &settings.tls.quorum, &settings.metrics.tls] {
         files.extend(stores(side));
     }
@@ -87,6 +90,7 @@ mod tests {
             "DigestAuthenticationProvider.superDigest=super:x",
             "my.keystorePassword=x",
             "metricsProvider.apiToken=x",
+            "admin.auth.kerberos.keytab=/c/http.keytab",
         ] {
             assert!(holds(line), "{line}");
         }
