@@ -217,7 +217,7 @@ impl Reason {
             Reason::KrbBadToken => (
                 "KRB_BAD_TOKEN",
                 "the token is no Kerberos 5 GSSAPI token",
-                "the client must use GSSAPI with Kerberos 5, not SPNEGO or another mechanism",
+                "the client must use GSSAPI with Kerberos 5; SPNEGO is for the admin port alone",
             ),
             Reason::KrbOther => (
                 "KRB_OTHER",
@@ -270,7 +270,7 @@ impl Reason {
             Reason::DigestFips => (
                 "DIGEST_FIPS",
                 "DIGEST-MD5 is forbidden in FIPS mode",
-                "use Kerberos, or remove fips-mode=true",
+                "use Kerberos, or remove fips-mode=true (a FIPS build always refuses it)",
             ),
             Reason::NameShape => (
                 "NAME_SHAPE",
@@ -302,7 +302,11 @@ impl Reason {
                 "the certificate has expired or is not valid yet",
                 "renew it, and check both clocks",
             ),
-            Reason::TlsRevoked => ("TLS_REVOKED", "the certificate is revoked", "issue a new one"),
+            Reason::TlsRevoked => (
+                "TLS_REVOKED",
+                "the certificate is revoked, or an issuer's revocation list is missing or has expired",
+                "issue a new one, or put a current list of every issuer into crlPath",
+            ),
             Reason::TlsWeak => (
                 "TLS_WEAK",
                 "a certificate has a SHA-1 or older signature, or an RSA key under 2048 bits: it proves nothing",
@@ -311,7 +315,7 @@ impl Reason {
             Reason::TlsHost => (
                 "TLS_HOST",
                 "the certificate is not for this host",
-                "issue it with the host's DNS name or address as subject alternative name",
+                "issue it with the host's DNS name or address as subject alternative name, or correct allowedNames",
             ),
             Reason::TlsProtocol => (
                 "TLS_PROTOCOL",
@@ -341,9 +345,11 @@ impl Reason {
                 "the scheme is not offered here",
                 "use a scheme that authProvider.* registers",
             ),
-            Reason::AuthRefused => {
-                ("AUTH_REFUSED", "the proof was not accepted", "check the user and the scheme of the addauth")
-            }
+            Reason::AuthRefused => (
+                "AUTH_REFUSED",
+                "the proof was not accepted",
+                "check the addauth; between servers, the principal and quorum.auth.allowedPrincipals",
+            ),
             Reason::AuthRequired => (
                 "AUTH_REQUIRED",
                 "a request came before the login that this server requires",

@@ -59,7 +59,7 @@ fn page() -> String {
         let (meaning, cure) = code.explained();
         row(&mut out, &[&code.number().to_string(), &format!("{code:?}"), meaning, cure]);
     }
-    out += "\n## Reasons of refusals\n\nIn the log (`reason=`), in the audit log and in metrics.\n\n";
+    out += "\n## Reasons of refusals\n\nIn the log (`reason=`); on client ports also in the audit log and in metrics. `ACL_DENIED` is `doctor`'s alone.\n\n";
     out += "| reason | cause | cure |\n|---|---|---|\n";
     for reason in Reason::ALL {
         row(&mut out, &[&format!("`{}`", reason.code()), reason.cause(), reason.cure()]);

@@ -71,8 +71,7 @@ fn status_words(status: Status) -> String {
         Status::Works => "works".to_owned(),
         Status::NoMeaning(why) => format!("no meaning here: {why}"),
         Status::Refused(why) => format!("refused: {why}"),
-        Status::Later { work, stops: true } => format!("not yet ({work}); setting it stops the start"),
-        Status::Later { work, stops: false } => format!("not yet ({work})"),
+        Status::NotImplemented(instead) => format!("not implemented: {instead}"),
     }
 }
 
@@ -131,7 +130,7 @@ Properties without a key of their own (`-Djute.maxbuffer` and the like) may stan
 
 Where ZooKeeper starts with a value that its key does not have (`skipACL=true`, `preAllocSize=64M`, an empty
 `admin.serverPort=`), Oxkeeper starts with the value that ZooKeeper uses, and one warning names it. The last table lists
-exceptions, such as protections that `yes` switches on. What ZooKeeper refuses, and what would lose data or open something, stops the
+exceptions, such as protections that `yes` switches on. Most of what ZooKeeper refuses, and what would lose data or open something, stops the
 start and is named with its line and a cure. An unknown key is a warning. `oxkeeper check zoo.cfg` tells for every line what
 becomes of it, and with which value.
 ";
@@ -157,9 +156,9 @@ fn differences() -> String {
         let [values, used, why] = rest[..] else { continue };
         let values = match values {
             "" => "empty".to_owned(),
-            "*" => "any other that ZooKeeper replaces or refuses".to_owned(),
+            "*" => "any other that the two read differently".to_owned(),
             file if file.starts_with('(') => file.trim_matches(['(', ')']).to_owned(),
-            listed => listed.split(',').map(|v| format!("`{}`", v.trim())).collect::<Vec<_>>().join(", "),
+            listed => listed.split(',').map(|v| format!("`{v}`")).collect::<Vec<_>>().join(", "),
         };
         let _ = writeln!(out, "| `{}` | {values} | {used} | {why} |", keys.join("`, `"));
     }
@@ -212,7 +211,7 @@ fn without_meaning() -> String {
             None => rows.push((why, vec![written(key)])),
         }
     }
-    let mut out = "\n## ZooKeeper's keys without a meaning here\n\nThey may stay where they are.\n\n\
+    let mut out = "\n## ZooKeeper's keys without a meaning here\n\nThey may stay, unless they name a Java class that is not ZooKeeper's.\n\n\
                    | keys | why |\n|---|---|\n"
         .to_owned();
     for (why, keys) in rows {

@@ -146,7 +146,7 @@ fn replace(key: &Key, text: &str) -> Option<Checked> {
             if AS_SMALLEST.contains(&key.id()) && text.parse().is_ok_and(|n: i64| n < min) =>
         {
             let cure = format!("write a number from {min}");
-            Some(counts_as(text, Value::Int(min), "", &cure))
+            Some(clamped(text, Value::Int(min), cure))
         }
         Kind::Int { .. } if key.id() == "admin.serverPort" && text.parse::<i32>().is_ok() => {
             let what = format!("{text} is no port: the admin server does not run, as in ZooKeeper");
@@ -162,7 +162,7 @@ fn replace(key: &Key, text: &str) -> Option<Checked> {
         Kind::Float(min, max) => match text.parse::<f64>() {
             Ok(n) if key.id() != "snapshotSizeFactor" && !n.is_nan() => {
                 let cure = format!("write a number from {min} to {max}");
-                Some(counts_as(text, Value::Float(n.clamp(min, max)), "", &cure))
+                Some(clamped(text, Value::Float(n.clamp(min, max)), cure))
             }
             Err(_) if key.status == Status::Works && key.id() != "snapshotSizeFactor" => None,
             _ => Some(unset(key, "not a number that it takes", text)),
@@ -219,6 +219,12 @@ fn counts_as(text: &str, value: Value, means: &str, cure: &str) -> Checked {
     Checked::Adjusted(value, what, cure.to_owned())
 }
 
+/// The nearest number within the range of a key.
+fn clamped(text: &str, value: Value, cure: String) -> Checked {
+    let what = format!("\"{}\" counts as {value}", clip(text));
+    Checked::Adjusted(value, what, cure)
+}
+
 /// A text that counts as if the line were not there.
 fn unset(key: &Key, why: &str, text: &str) -> Checked {
     let default = match key.default.strip_prefix("= ").unwrap_or(key.default) {
@@ -227,7 +233,7 @@ fn unset(key: &Key, why: &str, text: &str) -> Checked {
     };
     let what = match text {
         "" => format!("an empty value counts as {default}, as in ZooKeeper"),
-        _ => format!("\"{}\" is {why}: {default} is used, as in ZooKeeper", clip(text)),
+        _ => format!("\"{}\" is {why}: {default} is used", clip(text)),
     };
     let cure = match (text, key.unit, key.kind) {
         ("", ..) => "drop the line".to_owned(),
@@ -268,12 +274,12 @@ mod tests {
             ),
             ("admin.serverPort", "", "unset (an empty value counts as 8080, as in ZooKeeper)"),
             ("digest.enabled", "yes", "false (\"yes\" counts as false, as in ZooKeeper)"),
-            ("globalOutstandingLimit", "0", "1 (\"0\" counts as 1, as in ZooKeeper)"),
+            ("globalOutstandingLimit", "0", "1 (\"0\" counts as 1)"),
         ] {
             assert_eq!(taken(id, text), value, "{id}={text}");
         }
         let size = take(by_id("preAllocSize").unwrap(), "64M");
-        let what = "\"64M\" is not a decimal number: 65536 is used, as in ZooKeeper";
+        let what = "\"64M\" is not a decimal number: 65536 is used";
         let cure = "write a number of KiB without a unit";
         assert_eq!(size, Checked::Unset(what.to_owned(), cure.to_owned()));
         assert!(taken("clientPortAddress", "").starts_with("127.0.0.1 ("));

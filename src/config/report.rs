@@ -29,7 +29,7 @@ pub enum Verdict {
     },
     /// Read and checked, not acted upon yet.
     Later {
-        /// Which work serves it.
+        /// What happens instead.
         why: String,
     },
     /// Not a key.
@@ -119,10 +119,7 @@ impl Verdict {
             Status::NoMeaning(why) => Verdict::NoMeaning { why: why.to_owned() },
             Status::Refused(why) if !is_default => Verdict::Refused { why: why.to_owned() },
             Status::Refused(why) => Verdict::NoMeaning { why: why.to_owned() },
-            Status::Later { work, stops } if stops && !is_default => {
-                Verdict::Refused { why: format!("not yet: {work}") }
-            }
-            Status::Later { work, .. } => Verdict::Later { why: work.to_string() },
+            Status::NotImplemented(instead) => Verdict::Later { why: instead.to_owned() },
         }
     }
 }

@@ -7,7 +7,7 @@
 //!   Directory do (`HOST$`, `host/zk1`, `zookeeper/zk1`): what it opens is for us.
 //! * The client's name is judged right after its ticket, before the last reply, so that it learns of a refusal.
 //! * Who it is says the ticket; the authorization id that a client asks for is ignored.
-//! * AuthError security layer is offered, so none can be chosen; encryption is TLS's task.
+//! * No security layer is offered, so none can be chosen; encryption is TLS's task.
 //! * The replay cache is on, and is a file of this server alone.
 
 use std::ffi::CStr;

@@ -190,7 +190,7 @@ impl Case<'_> {
         )
     }
 
-    /// AuthError key opened it: the name, the encryption type, the number, or the key itself is another one.
+    /// No key opened it: the name, the encryption type, the number, or the key itself is another one.
     fn no_key(&self) -> AuthError {
         let keytab = match self.keytab {
             Ok(keytab) => keytab,

@@ -19,8 +19,8 @@ const AT_LEAST: usize = 28;
 
 fn page() -> String {
     let mut text = String::from(
-        "# Known holes, and the tests that keep them closed\n\n\
-         How Oxkeeper behaves where ZooKeeper or one of its peers once had a hole. Each row is held by the tests that it \
+        "# Known vulnerabilities and their tests\n\n\
+         How Oxkeeper behaves where ZooKeeper or one of its peers once had a vulnerability. Each row is held by the tests that it \
          names; `tests/cves` fails when one of them is missing. Written by that test; change `tests/cves/rows.rs`.\n\n\
          | # | Published as | What Oxkeeper does | Tests |\n|---|---|---|---|\n",
     );

@@ -43,7 +43,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "CVE-2018-8012",
-        "A server that wants to join proves who it is before anything else that it says is read; a failed attempt is closed.",
+        "Where a login between servers is required, a server that wants to join proves who it is before anything else that it says is read; a failed attempt is closed.",
         &[
             "src/kerberos/quorum/tests.rs:who_does_not_try_comes_in_only_where_it_may",
             "src/kerberos/quorum/tests.rs:a_failed_attempt_is_closed_even_where_none_is_required",
@@ -131,7 +131,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "ZOOKEEPER-5059",
-        "Logins run on a fixed number of threads; none is left behind.",
+        "Kerberos logins run on a fixed number of threads, and digest logins start none.",
         &[
             "tests/cves/served.rs:logins_leave_no_threads_behind",
             "src/kerberos/pool.rs:jobs_run_until_the_queue_is_full",
@@ -139,7 +139,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "Admin commands without identity",
-        "Settings, environment and connections are told to this machine, or to an identity with the role for it; four-letter words tell what the whitelist names.",
+        "Settings, environment and connections are told on a loopback port without admin.auth keys, or to an identity with the role for it; four-letter words tell what the whitelist names.",
         &[
             "src/admin/word.rs:the_whitelist_always_has_srvr_and_isro_in_read_only_mode",
             "tests/admin/identity.rs:on_other_addresses_nothing_is_told_without_identity",
@@ -182,7 +182,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "etcd CVE-2021-28235",
-        "There is no debug endpoint: ports are opened in one place of the sources, for the configured listeners.",
+        "There is no debug endpoint: only the configured listeners open ports.",
         &["tests/cves/behaviour.rs:ports_are_opened_in_one_place"],
     ),
     row(
@@ -227,7 +227,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "ClickHouse Keeper, pull request 120265",
-        "A list with world:anyone among others keeps every entry; four-letter words change no state but counters.",
+        "A list with world:anyone among others keeps every entry; four-letter words change no state but counters and the trace mask.",
         &[
             "tests/cves/behaviour.rs:a_mixed_list_comes_back_whole",
             "tests/acl/live.rs:java_decides_as_the_model_does",

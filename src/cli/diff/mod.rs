@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * Nothing is changed. Memory does not grow with the trees.
+//! * Nothing is changed. Memory grows with the logs, not with the trees.
 //! * Ends with 0 when they are the same, with 1 when they differ, with 2 when they could not be compared.
 
 mod files;

@@ -154,7 +154,7 @@ impl Look<'_> {
                 };
                 finding.cure(format!(
                     "connect to {host} (in /etc/hosts: {address} {host}; krb5.conf: dns_canonicalize_hostname = \
-                     false), or ktadd {name} to the server's keytab"
+                     false), or ktadd -norandkey {name} to the server's keytab"
                 ))
             }
         });

@@ -34,12 +34,12 @@ macro_rules! codes {
 
 codes! {
     Config "DOC_CONFIG" "no server starts from this configuration", "oxkeeper check <zoo.cfg>";
-    Krb5Conf "DOC_KRB5_CONF" "krb5.conf cannot be read as it is meant", "correct the file, or name the right one: -D java.security.krb5.conf=<path> (Java), KRB5_CONFIG=<path> (C, kazoo)";
+    Krb5Conf "DOC_KRB5_CONF" "krb5.conf cannot be read as it is meant", "correct the file, or name the right one: -Djava.security.krb5.conf=<path> (Java), KRB5_CONFIG=<path> (C, kazoo)";
     NoRealm "DOC_NO_REALM" "krb5.conf names no default realm", "add default_realm = <REALM> to [libdefaults] of krb5.conf";
     NoKdc "DOC_NO_KDC" "krb5.conf names no KDC for the realm", "add the realm to [realms] of krb5.conf with kdc = <host>:88 (FusionInsight and MRS: <host>:21732)";
     KdcHost "DOC_KDC_HOST" "the KDC's host name has no address here", "correct the host in [realms] of krb5.conf, or add it to /etc/hosts";
     KdcUnreachable "DOC_KDC_UNREACHABLE" "no KDC of the realm answers", "check that the KDC runs, its port in krb5.conf (FusionInsight and MRS: 21732) and the firewall";
-    KdcSome "DOC_KDC_SOME" "one of several KDCs does not answer, which slows logins down", "start it, open the firewall, or remove it from krb5.conf";
+    KdcSome "DOC_KDC_SOME" "one of several KDCs does not answer, or a KDC answers by UDP alone", "start it, open the firewall, or remove it from krb5.conf";
     UdpLost "DOC_UDP_LOST" "the KDC answers by TCP and not by UDP, which is tried first", "add udp_preference_limit = 1 to [libdefaults] of krb5.conf, so that TCP is used";
     KeytabStale "DOC_KEYTAB_STALE" "the password was changed after the keytab was exported: the KDC refuses its key at login (kinit: pre-authentication failed)", "export the keytab again";
     KeyExpired "DOC_KEY_EXPIRED" "password or key of the principal has expired at the KDC", "change the password and export the keytab again; for jobs use a machine-machine user, which does not expire";
@@ -52,14 +52,14 @@ codes! {
     HostName "DOC_HOST_NAME" "the host part of the principal is not what clients ask for", "write the host's full name in lower case";
     NoTicket "DOC_NO_TICKET" "the ticket cache has no live ticket", "kinit <principal>";
     NotRenewable "DOC_NOT_RENEWABLE" "the ticket cannot be renewed: the principal's or the realm's greatest renewable life is 0, or kinit did not ask", "kinit -r 7d <principal>";
-    JaasFile "DOC_JAAS_FILE" "the JAAS file cannot be read", "name the right file: -D java.security.auth.login.config=<path>";
-    JaasSection "DOC_JAAS_SECTION" "the JAAS file lacks the section; a Java client then goes on without a login", "add the section, or name another: -D zookeeper.sasl.clientconfig=<name> (client), sasl.serverconfig=<name> (server)";
+    JaasFile "DOC_JAAS_FILE" "the JAAS file cannot be read", "name the right file: -Djava.security.auth.login.config=<path>";
+    JaasSection "DOC_JAAS_SECTION" "the JAAS file lacks the section; a Java client then goes on without a login", "add the section, or name another: -Dzookeeper.sasl.clientconfig=<name> (client), sasl.serverconfig=<name> (server)";
     JaasModule "DOC_JAAS_MODULE" "the section's login module cannot be used", "use com.sun.security.auth.module.Krb5LoginModule or org.apache.zookeeper.server.auth.DigestLoginModule";
     JaasPrincipal "DOC_JAAS_PRINCIPAL" "the login module has a keytab and no principal", "add principal=\"<name>@<REALM>\" to the login module";
     JaasKeytab "DOC_JAAS_KEYTAB" "a server's login module has no keytab", "add useKeyTab=true keyTab=\"<path>\" storeKey=true";
     JaasKinit "DOC_JAAS_KINIT" "with useTicketCache=true a Java client renews by running kinit -R and gives up for good when that fails", "useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"<name>@<REALM>\"";
-    JaasIbm "DOC_JAAS_IBM" "IBM's Java has a login module and options of its own", "use the section below";
-    JaasSun "DOC_JAAS_SUN" "IBM's login module does not exist in this Java", "use the section below";
+    JaasIbm "DOC_JAAS_IBM" "IBM's Java has a login module and options of its own", "use the section that doctor prints";
+    JaasSun "DOC_JAAS_SUN" "this Java lacks IBM's login module and its options", "use the section that doctor prints";
     ServerNoHost "DOC_SERVER_NO_HOST" "a server principal without /host: Java servers start without SASL then and clients see AuthFailed", "use zookeeper/<host>@<REALM>; Oxkeeper takes the name as it is";
     ReplayOff "DOC_REPLAY_OFF" "the replay cache of this machine's Kerberos programs is switched off", "remove KRB5RCACHETYPE, KRB5RCACHENAME and sun.security.krb5.rcache; Oxkeeper's own is always on and costs no fsync";
     ServerUnreachable "DOC_SERVER_UNREACHABLE" "no server answers at the address", "check address, port and firewall";
@@ -67,13 +67,13 @@ codes! {
     NoNode "DOC_NO_NODE" "there is no such znode", "create it, or correct the path; a chroot stands in front of it";
     IdShape "DOC_ID_SHAPE" "the ACL holds this user under another form of its name: rules, removed host or realm have changed", "setAcl with the present form, or set the mapping back";
     Fencing "DOC_FENCING" "the ACL is a ResourceManager's fence: creating and deleting belong to the digest of the one that is active, by design", "start the ResourceManager that holds the store; it rewrites the ACL by itself if it has ADMIN (a)";
-    NoAdmin "DOC_NO_ADMIN" "nobody holds ADMIN on this znode, so that nobody can change its ACL", "on the server's host, as root: oxkeeper rescue";
+    NoAdmin "DOC_NO_ADMIN" "nobody holds ADMIN on this znode, so that nobody can change its ACL", "on the server's host, as root: oxkeeper rescue --session <id> (needs rescue.socket)";
     SuperSet "DOC_SUPER_SET" "a way around all ACLs is switched on", "remove it from the configuration and restart";
-    WorldWritable "DOC_WORLD_WRITABLE" "anybody may change these znodes; ACLs are not inherited", "run the batch below";
-    TicketEnded "DOC_TICKET_ENDED" "a session outlives its ticket: the client no longer logs in again, and loses access when it reconnects", "restart the client with a keytab: useKeyTab=true, useTicketCache=false";
+    WorldWritable "DOC_WORLD_WRITABLE" "anybody may change these znodes; ACLs are not inherited", "run the batch that doctor prints";
+    TicketEnded "DOC_TICKET_ENDED" "a session outlives its ticket: its client needs a newer one when it reconnects", "nothing if the client renews its tickets; else give it a keytab: useKeyTab=true, useTicketCache=false";
     Stranger "DOC_STRANGER" "a session without a SASL login: the client has no usable Client section and went on silently", "oxkeeper doctor jaas <the client's JAAS file>";
     Replays "DOC_REPLAYS" "logins were refused as replays", "one keytab on cloned machines or many processes at once: give each its own principal; the cache stays on";
-    TlsOff "DOC_TLS_OFF" "no port has TLS", "set secureClientPort and ssl.keyStore.location";
+    TlsOff "DOC_TLS_OFF" "no client port has TLS", "set secureClientPort and ssl.keyStore.location";
     TlsEnds "DOC_TLS_ENDS" "a certificate ends soon", "renew it; a new file is taken without a restart";
     TlsStore "DOC_TLS_STORE" "a key or trust store cannot be used", "check path, type and password of the store";
 }

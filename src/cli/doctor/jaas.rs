@@ -60,7 +60,8 @@ pub fn run(args: &JaasArgs, here: &DoctorContext, report: &mut Report) -> Result
         (!servers.iter().any(|s| jaas.section(s).is_some())).then_some("Client")
     });
     if let Some(wanted) = wanted.filter(|wanted| jaas.section(wanted).is_none()) {
-        missing(wanted, &jaas, &file, report);
+        let key = if wanted == auth.sasl_serverconfig { "serverconfig" } else { "clientconfig" };
+        missing(wanted, key, &jaas, &file, report);
     }
     for section in &jaas.sections {
         let server = section.name == auth.sasl_serverconfig || section.name.ends_with("Server");
@@ -88,14 +89,14 @@ fn read(file: &Path, report: &mut Report) -> Option<Jaas> {
     }
 }
 
-fn missing(wanted: &str, jaas: &Jaas, file: &Path, report: &mut Report) {
+fn missing(wanted: &str, key: &str, jaas: &Jaas, file: &Path, report: &mut Report) {
     let had: Vec<&str> = jaas.sections.iter().map(|s| s.name.as_str()).collect();
     let near = nearest(wanted, had.iter().copied());
     let listed = if had.is_empty() { "none".to_owned() } else { had.join(", ") };
     let what = format!("{} has no section {wanted}; it has {listed}", file.display());
     let cure = match near {
         Some(near) => {
-            format!("rename the section {near} to {wanted}, or set -Dzookeeper.sasl.clientconfig={near}")
+            format!("rename the section {near} to {wanted}, or set -Dzookeeper.sasl.{key}={near}")
         }
         None => format!("add the section {wanted} {{ ... }}; to {}", file.display()),
     };
@@ -249,8 +250,8 @@ impl Judge<'_> {
                 "{at}: useTicketCache=true (Java: Could not renew TGT due to problem running shell command)"
             );
             let cure = format!(
-                "useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"{principal}\"; kadmin: ktadd -k \
-                 <path> {principal}"
+                "useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"{principal}\"; kadmin.local: ktadd \
+                 -norandkey -k <path> {principal}"
             );
             report.find(Finding::warning(Doc::JaasKinit, what).cure(cure));
         }

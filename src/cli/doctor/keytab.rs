@@ -144,7 +144,7 @@ pub fn missing(name: &str, keytab: &Keytab, file: &Path, report: &mut Report) {
     let what = format!("{} has no key of {name}; it has {}", file.display(), had.join(", "));
     let cure = match near {
         Some(near) => format!("use principal {near}"),
-        None => format!("kadmin: ktadd -k {} {name}", file.display()),
+        None => format!("at the KDC: kadmin.local -q 'ktadd -norandkey -k {} {name}'", file.display()),
     };
     report.find(Finding::error(Reason::KrbKeytab, what).cure(cure));
 }

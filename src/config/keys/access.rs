@@ -23,7 +23,7 @@ table! {
     Area::Acl => {
         "skipACL" "zookeeper.skipACL" YES_NO, "no" "" WORKS, "With `yes` no ACL is checked: everybody may do everything.";
         "enforceQuota" "zookeeper.enforceQuota" BOOL, "false" "" WORKS, "Writes beyond a hard quota fail; with false no quota is checked.";
-        "enableEagerACLCheck" "zookeeper.enableEagerACLCheck" BOOL, "false" "" ENSEMBLE, "The server a client is connected to checks ACLs before it forwards a write.";
+        "enableEagerACLCheck" "zookeeper.enableEagerACLCheck" BOOL, "false" "" Status::NotImplemented("the leader checks every write"), "The server a client is connected to checks ACLs before it forwards a write.";
         "DigestAuthenticationProvider.enabled" "zookeeper.DigestAuthenticationProvider.enabled" BOOL, "true" "" WORKS, "Offer the digest scheme.";
         "DigestAuthenticationProvider.superDigest" "zookeeper.DigestAuthenticationProvider.superDigest" SECRET, "" "" WORKS, "`user:base64` of a digest identity that is also the super user.";
         "DigestAuthenticationProvider.digestAlg" "zookeeper.DigestAuthenticationProvider.digestAlg" DIGESTS, "SHA1" "" WORKS, "Hash of the digest scheme; the same on all servers.";
@@ -45,7 +45,7 @@ table! {
         "sasl.serverconfig" "zookeeper.sasl.serverconfig" TEXT, "Server" "" WORKS, "JAAS section of the server.";
         "kerberos.removeHostFromPrincipal" "zookeeper.kerberos.removeHostFromPrincipal" BOOL, "false" "" WORKS, "Drop /host from the SASL id.";
         "kerberos.removeRealmFromPrincipal" "zookeeper.kerberos.removeRealmFromPrincipal" BOOL, "false" "" WORKS, "Drop @REALM from the SASL id.";
-        "kerberos.minReLoginTimeMs" "zookeeper.kerberos.minReLoginTimeMs" long(0), "60000" "ms" SECURITY, "Shortest time between two log-ins at the KDC.";
+        "kerberos.minReLoginTimeMs" "zookeeper.kerberos.minReLoginTimeMs" long(0), "60000" "ms" Status::NotImplemented("the time between two attempts cannot be set"), "Shortest time between two log-ins at the KDC.";
         "security.auth_to_local" "zookeeper.security.auth_to_local" TEXT, "DEFAULT" "" WORKS, "Rules from a Kerberos principal to a short name, in the syntax of MIT and Hadoop; whoever no rule maps is known by its full principal.";
         "kerberos.keytab" "zookeeper.kerberos.keytab" PATH, "" "" WORKS, "Keytab of this server's own Kerberos login, instead of a JAAS file; it is read for each login of a client, so that a new one needs no restart.";
         "kerberos.principal" "zookeeper.kerberos.principal" TEXT, "zookeeper" "" WORKS, "This server's principal in kerberos.keytab: its first component alone (any key of that service is taken), or a full principal.";

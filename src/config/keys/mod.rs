@@ -23,7 +23,7 @@ mod vocabulary;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-pub use vocabulary::{Area, Kind, Status, Work};
+pub use vocabulary::{Area, Kind, Status};
 
 /// One row.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -194,7 +194,7 @@ use table;
 
 /// What the rows of every part need.
 mod row {
-    pub(super) use super::{Area, Key, Kind, Status, Work, table};
+    pub(super) use super::{Area, Key, Kind, Status, table};
 
     pub(super) const BOOL: Kind = Kind::Bool;
     pub(super) const TEXT: Kind = Kind::Text;
@@ -209,9 +209,6 @@ mod row {
     pub(super) const YES_NO: Kind = Kind::Word { of: &["yes", "no"], exact: true };
 
     pub(super) const WORKS: Status = Status::Works;
-    pub(super) const ENSEMBLE: Status = Status::Later { work: Work::Ensemble, stops: false };
-    pub(super) const SECURITY: Status = Status::Later { work: Work::Security, stops: false };
-    pub(super) const OPERATIONS: Status = Status::Later { work: Work::Operations, stops: false };
 
     pub(super) const fn int(min: i64, max: i64) -> Kind {
         Kind::Int { min, max, raise: None }

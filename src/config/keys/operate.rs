@@ -13,7 +13,7 @@ const SUMMARIES: Status = none("observations are counted in place, not queued to
 const PATHS: Status = none("statistics by path are not kept");
 const TESTS: &str = "for ZooKeeper's own tests only";
 const STORES: Kind = word(&["JKS", "PEM", "PKCS12", "BCFKS", ""]);
-const SCRIPTS: Status = none("read by Java's start scripts");
+const SCRIPTS: Status = none("they set up Java's logging; here it is --log-file");
 
 table! {
     Area::Admin => {
@@ -71,7 +71,7 @@ table! {
         "audit.file" "zookeeper.audit.file" PATH, "" "" WORKS, "File of the audit log, hash-chained; unset: the server's own log, as in ZooKeeper.";
         "audit.file.maxSizeMB" "zookeeper.audit.file.maxSizeMB" int(1, 4096), "30" "MiB" WORKS, "A new audit file begins at this size.";
         "audit.file.maxCount" "zookeeper.audit.file.maxCount" int(1, 10_000), "20" "files" WORKS, "Audit files that are kept, the newest among them; older ones are removed.";
-        "audit.whenFull" "zookeeper.audit.whenFull" word(&["block", "drop"]), "block" "" WORKS, "When too many records wait for the disk: requests wait as well, or records are dropped and counted.";
+        "audit.whenFull" "zookeeper.audit.whenFull" word(&["block", "drop"]), "block" "" WORKS, "When too many records wait for the disk: requests wait as well, or records are dropped and counted. With audit.required they always wait.";
         "audit.required" "zookeeper.audit.required" BOOL, "false" "" WORKS, "No audit, no service: a reply leaves when its record is on the disk, and nothing is served while the audit file cannot be written.";
         "secrets.strictPermissions" "zookeeper.secrets.strictPermissions" BOOL, "false" "" WORKS, "Do not start while others than their owner may read files with secrets (zoo.cfg, java.env, JAAS file, keytab, key stores).";
         "process.coreDumps" "zookeeper.process.coreDumps" BOOL, "false" "" WORKS, "Allow core dumps and debuggers, which show secrets, and tell the text of a panic, which may hold data.";
@@ -83,8 +83,8 @@ table! {
         "fsync.warningthresholdms" "zookeeper.fsync.warningthresholdms" long(0), "1000" "ms" WORKS, "A log sync that takes longer is logged.";
         "" "fsync.warningthresholdms" long(0), "1000" "ms" WORKS, "As the key of this name; the property with the zookeeper prefix wins.";
         "forceSnapshotSync" "zookeeper.forceSnapshotSync" BOOL, "false" "" WORKS, "Always send a whole snapshot to a lagging server.";
-        "messageTracker.BufferSize" "zookeeper.messageTracker.BufferSize" ANY_INT, "10" "messages" ENSEMBLE, "Packets between servers remembered for the log.";
-        "messageTracker.Enabled" "zookeeper.messageTracker.Enabled" BOOL, "false" "" ENSEMBLE, "Log the last packets of a server connection that broke.";
+        "messageTracker.BufferSize" "zookeeper.messageTracker.BufferSize" ANY_INT, "10" "messages" Status::NotImplemented("the log says why a link ended, without its packets"), "Packets between servers remembered for the log.";
+        "messageTracker.Enabled" "zookeeper.messageTracker.Enabled" BOOL, "false" "" Status::NotImplemented("the log says why a link ended, without its packets"), "Log the last packets of a server connection that broke.";
         "pathStats.enabled" "zookeeper.pathStats.enabled" BOOL, "false" "" PATHS, "Sample which paths are used most.";
         "pathStats.slotCapacity" "zookeeper.pathStats.slotCapacity" ANY_INT, "60" "slots" PATHS, "Slots of that history.";
         "pathStats.slotDuration" "zookeeper.pathStats.slotDuration" ANY_INT, "15" "s" PATHS, "Length of a slot.";
@@ -109,15 +109,15 @@ table! {
         "" "com.sun.security.onlyCheckRevocationOfEECert (security property)" BOOL, "false" "" NO_JVM, "Check only the end certificate for revocation.";
         "" "zookeeper.log.dir" PATH, "" "" SCRIPTS, "Log directory, set by the start script.";
         "" "zookeeper.log.file" TEXT, "" "" SCRIPTS, "Log file, set by the start script.";
-        "" "env:ZOOCFGDIR" ENV, "= /etc/oxkeeper, else /etc/zookeeper/conf" "" OPERATIONS, "Directory of the configuration.";
-        "" "env:ZOOCFG" ENV, "zoo.cfg" "" OPERATIONS, "Name of the configuration file.";
-        "" "env:ZOO_LOG_DIR" ENV, "= /var/log/oxkeeper" "" OPERATIONS, "Directory of the log files.";
-        "" "env:ZOO_LOG_FILE" ENV, "= by user and host" "" OPERATIONS, "Name of the log file.";
-        "" "env:ZOOPIDFILE" ENV, "= dataDir/zookeeper_server.pid" "" OPERATIONS, "File with the process id.";
+        "" "env:ZOOCFGDIR" ENV, "= /etc/oxkeeper, else /etc/zookeeper/conf" "" WORKS, "Directory of the configuration.";
+        "" "env:ZOOCFG" ENV, "zoo.cfg" "" WORKS, "Name of the configuration file.";
+        "" "env:ZOO_LOG_DIR" ENV, "= /var/log/oxkeeper" "" WORKS, "Directory of the log files.";
+        "" "env:ZOO_LOG_FILE" ENV, "= by user and host" "" WORKS, "Name of the log file.";
+        "" "env:ZOOPIDFILE" ENV, "= dataDir/zookeeper_server.pid" "" WORKS, "File with the process id.";
         "" "env:ZK_SERVER_HEAP" ENV, "1000" "MiB" NO_JVM, "Heap of the server.";
         "" "env:SERVER_JVMFLAGS" ENV, "" "" WORKS, "Flags of the server; -D properties are taken, others are listed as ignored.";
         "" "env:JVMFLAGS" ENV, "" "" WORKS, "Flags of server and tools; -D properties are taken, others are listed as ignored.";
-        "" "env:CLIENT_JVMFLAGS" ENV, "" "" SECURITY, "Flags of the tools: their TLS and SASL settings.";
+        "" "env:CLIENT_JVMFLAGS" ENV, "" "" WORKS, "Flags of the tools: their TLS and SASL settings.";
         "" "env:ZOO_DATADIR_AUTOCREATE_DISABLE" ENV, "" "" WORKS, "Any text means datadir.autocreate=false.";
         "" "env:JMXPORT" ENV, "" "" NO_JVM, "Port of remote JMX.";
         "" "env:JMXDISABLE" ENV, "" "" NO_JVM, "Do not enable JMX.";

@@ -22,7 +22,7 @@ table! {
         "multiAddress.reachabilityCheckEnabled" "zookeeper.multiAddress.reachabilityCheckEnabled" BOOL, "true" "" none("all addresses of a server are dialled at once"), "Try which address of a server answers.";
         "oraclePath" "" PATH, "" "" Status::Refused(ORACLE), "File of an oracle that decides for ensembles of two.";
         "server.<id>" "" Kind::Member, "" "" WORKS, "A member: host:quorumPort:electionPort[:role], several joined by |, then ;[host:]clientPort.";
-        "server.<id> (secure client part)" "" Kind::Member, "" "" ENSEMBLE, "Third part of a server line, an address for TLS clients: a later ZooKeeper's, refused as by 3.9.";
+        "server.<id> (secure client part)" "" Kind::Member, "" "" Status::Refused("ZooKeeper 3.9 refuses it, too; use secureClientPort"), "Third part of a server line in later versions of ZooKeeper: an address for TLS clients.";
         "group.<gid>" "" TEXT, "" "" WORKS, "Servers of a group of a hierarchical quorum, joined by colons.";
         "weight.<sid>" "" TEXT, "" "" WORKS, "Vote weight of a server in a hierarchical quorum, a number from 0; others weigh 1.";
         "commitLogCount" "zookeeper.commitLogCount" raised(500), "500" "proposals" WORKS, "Committed proposals kept in memory for servers that lag; at least 500.";

@@ -34,7 +34,7 @@ macro_rules! side {
                 "= TLSv1.3 and TLSv1.2",
                 "",
                 $status,
-                "The one protocol version that is accepted, when enabledProtocols is not set."
+                "Without enabledProtocols: the one version that is accepted. TLS is both; TLSv1.1 is refused."
             ),
             row!(
                 $area,
@@ -85,7 +85,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "Format of the key store; by the file's extension when unset."
+                "Format of the key store; unset: by extension. BCFKS is refused."
             ),
             row!(
                 $area,
@@ -116,7 +116,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "Format of the trust store; by the file's extension when unset."
+                "Format of the trust store; unset: by extension. BCFKS is refused."
             ),
             row!(
                 $area,

@@ -4,8 +4,6 @@
 //!
 //! * Plain data: what a word means is decided where it is read.
 
-use std::fmt;
-
 /// What a value may be.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
@@ -62,34 +60,8 @@ pub enum Status {
     NoMeaning(&'static str),
     /// Stops the start when it is set to anything but its default, for this reason.
     Refused(&'static str),
-    /// Read and checked, acted upon by work that is still to come.
-    Later {
-        /// Which work.
-        work: Work,
-        /// Whether ignoring it until then would be harmful, so that setting it stops the start.
-        stops: bool,
-    },
-}
-
-/// Work that is still to come.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Work {
-    /// Several servers.
-    Ensemble,
-    /// TLS, Kerberos, SASL.
-    Security,
-    /// Packaging, admin server, metrics exposition, audit log.
-    Operations,
-}
-
-impl fmt::Display for Work {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Work::Ensemble => "served by the ensemble work",
-            Work::Security => "served by the security work",
-            Work::Operations => "served by the operations work",
-        })
-    }
+    /// Read and checked, but without effect; this happens instead.
+    NotImplemented(&'static str),
 }
 
 /// What part of the server a key belongs to.
