@@ -77,14 +77,14 @@ fn ibms_java_with_another_vendors_section() {
     let sun = format!("Client {{ {SUN} KEYTAB principal=\"alice@ZK.TEST\"; }};");
     files.look(&sun, &[]).healthy();
     let told = files.look(&sun, &["--vendor", "ibm"]);
-    told.names("24", "DOC_JAAS_IBM", "section below");
+    told.names("24", "DOC_JAAS_IBM", "section that doctor prints");
     let section = told.json["paste"].to_string();
     for part in ["com.ibm.security.auth.module.Krb5LoginModule", "credsType=both", "alice@ZK.TEST"] {
         assert!(section.contains(part), "{section}");
     }
     let lines: Vec<&str> = told.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
     files.look(&lines.join("\n"), &["--vendor", "ibm"]).healthy();
-    files.look(&lines.join("\n"), &[]).names("24", "DOC_JAAS_SUN", "section below");
+    files.look(&lines.join("\n"), &[]).names("24", "DOC_JAAS_SUN", "section that doctor prints");
 }
 
 /// Pain 19.
