@@ -17,5 +17,5 @@ pub const PROGRESS_EVERY: u64 = 1 << 16;
 /// How often a start that takes long logs how far it is, ms.
 pub const PROGRESS_LOGGED_MS: u64 = 5000;
 
-/// Znodes of a tree that are freed where it was replaced, within a millisecond; a larger one goes to a thread of its own.
+/// Znodes or sessions that are freed where they were replaced, within a millisecond; more go to a thread of their own.
 pub const FREED_AT_ONCE: usize = 1 << 14;

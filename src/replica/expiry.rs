@@ -47,6 +47,10 @@ impl Node {
                 sessions.expire(now.mono, limit)
             }
         };
+        let unused = self.shared.sessions.lock().take_unused_silence();
+        if let Some(silence) = unused {
+            self.shared.discard(silence.sessions(), silence);
+        }
         self.work += gone.len() as u64;
         for id in gone {
             let conn = self.sessions.conns.get(&id).map(|conn| &**conn);

@@ -100,7 +100,7 @@ impl Node {
         leading.told.insert(server, now.mono);
         let mut sessions = self.shared.sessions.lock();
         for touch in touches {
-            if sessions.get(touch.session).is_some_and(|s| !s.is_local()) {
+            if sessions.get(touch.session).is_some_and(|s| !s.is_local) {
                 sessions.retime(touch.session, touch.timeout.max(0).unsigned_abs(), now.mono);
             }
         }
@@ -112,7 +112,7 @@ impl Node {
         let session = touch.session;
         let lives = matches!(self.role, RoleState::Leading(_)) && {
             let mut sessions = self.shared.sessions.lock();
-            sessions.get(session).is_some_and(|s| !s.is_local())
+            sessions.get(session).is_some_and(|s| !s.is_local)
                 && sessions.retime(session, touch.timeout.max(0).unsigned_abs(), now.mono).is_some()
         };
         if lives && let RoleState::Leading(leading) = &mut self.role {

@@ -5,9 +5,8 @@
 //! * A session has one owner: the link, or this server itself, where its client was last accepted.
 
 use super::admit::Standing;
-use super::silence::Silence;
 use crate::limits::LEADER_ENDED_SESSIONS;
-use crate::session::Tracker;
+use crate::session::{Silence, Tracker};
 use crate::types::{Instant, LinkId, ServerId, SessionId, mutant};
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -47,7 +46,7 @@ impl LeaderSessions {
 
     /// What it knows of silent sessions, for the next time.
     pub fn silence(&self, sessions: Tracker) -> Silence {
-        Silence::new(self.epoch, sessions, &self.told)
+        Silence::new(self.epoch, sessions, self.told.values().copied())
     }
 
     /// What reconfigurations are checked against, once the leader knows it.

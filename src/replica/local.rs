@@ -87,7 +87,7 @@ impl Node {
 
     /// Ends a session that only this server knows, and its connection; false for any other.
     pub(super) fn end_local(&mut self, id: SessionId) -> bool {
-        let local = self.shared.sessions.lock().get(id).is_some_and(|s| s.is_local());
+        let local = self.shared.sessions.lock().get(id).is_some_and(|s| s.is_local);
         if local && let Some(conn) = self.forget_local(id) {
             self.drop_conn(&conn, "its session ended");
         }

@@ -57,7 +57,6 @@ mod session_ends;
 mod session_queues;
 mod sessions;
 mod shared;
-mod silence;
 mod snapshot;
 mod store;
 mod subtree_limits;

@@ -6,7 +6,6 @@
 //! * Paths and identities are told to the observer, secrets are not in them.
 
 use super::conn::Conn;
-use super::store::Store;
 use crate::auth::sasl::Refusal;
 use crate::error::Code;
 use crate::proto::{EventKind, OpCode};
@@ -245,9 +244,9 @@ pub trait Observe: Send + Sync {
     /// among the bytes that may leave. The wall time and the names of users are not in it yet.
     fn decided(&self, _conn: Option<&Conn>, _decision: &Decision<'_>) {}
 
-    /// Takes a state that nobody uses any more. To free a large one takes seconds: not on the calling thread, which is
-    /// the core's.
-    fn discard(&self, _state: Store) {}
+    /// Takes a tree or a table of sessions that nobody uses any more. To free a large one takes seconds: not on the
+    /// calling thread, which is the core's.
+    fn discard(&self, _entries: usize, _table: Box<dyn Send>) {}
 }
 
 /// Nobody.

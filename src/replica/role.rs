@@ -17,28 +17,21 @@ use super::session_queues::SessionQueues;
 use super::store::Store;
 use crate::session::Tracker;
 use crate::tree::CONFIG_PATH;
-use crate::types::{Instant, Now, SessionId, Zxid};
-use std::time::Duration;
+use crate::types::{Now, SessionId, Zxid};
 
 impl Node {
     /// Leads `epoch`, whose quorum has this node's history: serves at once. Zxids count from 1, and
-    /// every session gets a full fresh time-out, but for those of which this node knows better ([`super::silence`]).
+    /// every session gets a full fresh time-out, but for those of which this node knows better ([`crate::session::Silence`]).
     /// Ephemerals whose session nobody knows go by transactions, so that every member agrees.
     pub fn lead(&mut self, epoch: u32, now: Now) {
         self.begin(now);
         let first = Zxid::new(epoch, 0);
+        let silence = self.sessions.silence.take_if(|silence| silence.is_before(epoch));
+        self.forget_silence();
         let orphans = {
             let store = self.shared.store();
             assert!(store.tree.last_zxid() < first, "a new leader's epoch is behind its own history");
-            let mut tracker = self.shared.sessions.lock();
-            tracker.reserve(store.sessions.len());
-            let known = self.sessions.silence.take().filter(|known| known.is_before(epoch));
-            for (id, timeout) in &store.sessions {
-                let id = SessionId(*id);
-                let silent = known.as_ref().map_or(Duration::ZERO, |known| known.of(id));
-                let heard = Instant(now.mono.0.saturating_sub(silent.as_nanos() as u64));
-                tracker.track(id, (*timeout).max(0) as u32, heard);
-            }
+            self.shared.sessions.lock().inherit(store.sessions.clone(), silence, now.mono);
             self.proposer.restart(&store.tree, first);
             orphans(&store.tree, &store.sessions)
         };
@@ -61,8 +54,14 @@ impl Node {
     pub fn serve(&mut self) {
         if let RoleState::Learning(learning) = &mut self.role {
             learning.serve();
-            self.sessions.silence = None; // another one has led meanwhile
+            self.forget_silence(); // another one has led meanwhile
             self.digest_state.exact(self.applied.committed());
+        }
+    }
+
+    fn forget_silence(&mut self) {
+        if let Some(silence) = self.sessions.silence.take() {
+            self.shared.discard(silence.sessions(), silence);
         }
     }
 
@@ -75,6 +74,8 @@ impl Node {
         let sessions = std::mem::replace(&mut *self.shared.sessions.lock(), fresh);
         if let RoleState::Leading(leading) = std::mem::replace(&mut self.role, RoleState::Looking) {
             self.sessions.silence = Some(leading.silence(sessions));
+        } else {
+            self.shared.discard(sessions.len(), sessions);
         }
         (self.applied.behind, self.applied.stop) = (false, None);
         self.reaper = Reaper::new(now.mono, self.shared.config.container_interval);
@@ -98,7 +99,7 @@ impl Node {
         self.proposer.restart(&tree, tree.last_zxid());
         self.applied.restart(tree.last_zxid());
         let before = std::mem::replace(&mut *self.shared.store_mut(), Store { tree, sessions });
-        self.shared.discard(before);
+        self.shared.discard(before.tree.node_count(), before);
         self.digest_state.replaced();
     }
 
@@ -124,7 +125,7 @@ impl Node {
         self.digest_state = DigestState::default();
         *self.shared.sessions.lock() = tracker;
         let before = std::mem::replace(&mut *self.shared.store_mut(), Store { tree, sessions });
-        self.shared.discard(before);
+        self.shared.discard(before.tree.node_count(), before);
     }
 
     /// The configuration node says this, unless a transaction said something newer

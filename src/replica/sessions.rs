@@ -2,8 +2,7 @@
 
 use super::conn::Conn;
 use super::session_ends::SessionEnds;
-use super::silence::Silence;
-use crate::session::IdSource;
+use crate::session::{IdSource, Silence};
 use crate::types::SessionId;
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -133,8 +133,8 @@ impl Shared {
         self.observer.note(event);
     }
 
-    pub(super) fn discard(&self, state: Store) {
-        self.observer.discard(state);
+    pub(super) fn discard(&self, entries: usize, table: impl Send + 'static) {
+        self.observer.discard(entries, Box::new(table));
     }
 
     /// Does anybody want [`Shared::decided`]?

@@ -7,7 +7,9 @@
 //! * A closing session answers every check with SESSIONEXPIRED; it never revives.
 
 mod id;
+mod silence;
 mod tracker;
 
 pub use id::{IdSource, password};
-pub use tracker::{EXPIRED, ExpirySets, Session, Tracker};
+pub use silence::Silence;
+pub use tracker::{EXPIRED, ExpirySets, Session, SessionStatus, Tracker};

@@ -6,7 +6,10 @@
 //! * Every live session has exactly one valid bucket entry, never later than its true
 //!   deadline's bucket. Entries of closed or moved sessions are dropped when they come up.
 //! * Deadlines are rounded up to the next multiple of the tick, as in Java.
+//! * A session that a new leader inherits counts from the first moment. It is entered when it is used or when
+//!   [`Tracker::expire`] reaches it, so taking over costs no more than a copy of the table.
 
+use super::Silence;
 use crate::types::{Instant, SessionId, mutant};
 use hashbrown::{HashMap, HashSet};
 use std::collections::BTreeMap;
@@ -83,10 +86,30 @@ impl Session {
     pub fn heard_ms(&self) -> u64 {
         self.heard_ms.load(Ordering::Relaxed)
     }
+}
 
-    fn deadline_ms(&self) -> u64 {
-        self.heard_ms.load(Ordering::Relaxed).saturating_add(u64::from(self.timeout_ms()))
-    }
+/// What a tracker knows of a session at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SessionStatus {
+    /// Negotiated time-out, ms.
+    pub timeout_ms: u32,
+    /// Its time-out counts from here.
+    pub heard: Instant,
+    /// A close is under way.
+    pub is_closing: bool,
+    /// Only this server knows it.
+    pub is_local: bool,
+}
+
+/// Committed sessions and their time-outs, ms.
+type Timeouts = std::collections::HashMap<i64, i32>;
+
+/// Sessions of the last leader that are not entered yet.
+#[derive(Debug, Default)]
+struct Inherited {
+    timeouts: Timeouts,
+    since: Instant,
+    silence: Option<Box<Silence>>,
 }
 
 /// Session ids by the time (ms of the monotonic clock) at which their bucket expires.
@@ -100,6 +123,9 @@ pub struct Tracker {
     /// Those that no applied transaction has made global.
     locals: HashSet<SessionId>,
     buckets: BTreeMap<u64, Vec<SessionId>>,
+    inherited: Inherited,
+    /// The end of this server's last pause: no time-out counts from before.
+    resumed: Instant,
     last_look: Instant,
 }
 
@@ -112,8 +138,48 @@ impl Tracker {
             sessions: HashMap::new(),
             locals: HashSet::new(),
             buckets: BTreeMap::new(),
+            inherited: Inherited::default(),
+            resumed: Instant::default(),
             last_look: now,
         }
+    }
+
+    /// Takes over the committed sessions. Each has a full time-out from now, less what `silence` knows of it.
+    pub fn inherit(&mut self, timeouts: Timeouts, silence: Option<Silence>, now: Instant) {
+        assert!(self.is_empty(), "sessions are inherited at the start of a role");
+        self.sessions.reserve(timeouts.len());
+        if !timeouts.is_empty() {
+            self.buckets.insert(now.millis(), timeouts.keys().copied().map(SessionId).collect());
+        }
+        self.inherited = Inherited { timeouts, since: now, silence: silence.map(Box::new) };
+    }
+
+    /// Gives back the `silence` of [`Tracker::inherit`] once all sessions are entered, to be freed elsewhere.
+    pub fn take_unused_silence(&mut self) -> Option<Silence> {
+        let inherited = self.inherited.timeouts.is_empty().then(|| std::mem::take(&mut self.inherited))?;
+        inherited.silence.map(|silence| *silence)
+    }
+
+    fn inherited_status(&self, id: SessionId) -> Option<SessionStatus> {
+        let Inherited { timeouts, since, silence } = &self.inherited;
+        let timeout_ms = u32::try_from(*timeouts.get(&id.0)?).unwrap_or(0);
+        let silent = silence.as_ref().map_or(0, |silence| silence.of(id).as_millis() as u64);
+        let heard = Instant::from_millis(since.millis().saturating_sub(silent)).max(self.resumed);
+        Some(SessionStatus { timeout_ms, heard, is_closing: false, is_local: false })
+    }
+
+    fn enter_if_inherited(&mut self, id: SessionId) {
+        if let Some(status) = self.inherited_status(id) {
+            self.inherited.timeouts.remove(&id.0);
+            self.enter(Session::new(id, status.timeout_ms, false, status.heard));
+        }
+    }
+
+    fn enter(&mut self, session: Session) -> Arc<Session> {
+        let session = Arc::new(session);
+        self.put(&session, self.bucket(self.status(&session)));
+        self.sessions.insert(session.id, session.clone());
+        session
     }
 
     /// Tracks a session with a full time-out from now; a known one is touched instead.
@@ -128,20 +194,18 @@ impl Tracker {
     }
 
     fn begin(&mut self, id: SessionId, timeout_ms: u32, local: bool, now: Instant) -> Arc<Session> {
+        self.enter_if_inherited(id);
         if let Some(known) = self.sessions.get(&id) {
             known.touch(now);
             return known.clone();
         }
-        let session = Arc::new(Session::new(id, timeout_ms, local, now));
-        let bucket = self.bucket(session.deadline_ms());
-        self.put(&session, bucket);
-        self.sessions.insert(id, session.clone());
-        session
+        self.enter(Session::new(id, timeout_ms, local, now))
     }
 
     /// Changes the time-out, as a renewal with another value does, and touches. A shorter
     /// deadline needs an earlier bucket at once; a later one is corrected when its turn comes.
     pub fn retime(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Option<Arc<Session>> {
+        self.enter_if_inherited(id);
         let session = self
             .sessions
             .get(&id)
@@ -150,19 +214,28 @@ impl Tracker {
         let before = session.timeout_ms.swap(timeout_ms, Ordering::Relaxed);
         session.touch(now);
         if timeout_ms < before {
-            let bucket = self.bucket(session.deadline_ms());
-            self.put(&session, bucket);
+            self.put(&session, self.bucket(self.status(&session)));
         }
         Some(session)
     }
 
     /// The session, closing or not.
-    pub fn get(&self, id: SessionId) -> Option<&Arc<Session>> {
-        self.sessions.get(&id)
+    pub fn get(&self, id: SessionId) -> Option<SessionStatus> {
+        self.sessions.get(&id).map(|session| self.status(session)).or_else(|| self.inherited_status(id))
+    }
+
+    fn status(&self, session: &Session) -> SessionStatus {
+        SessionStatus {
+            timeout_ms: session.timeout_ms(),
+            heard: Instant::from_millis(session.heard_ms()).max(self.resumed),
+            is_closing: session.is_closing(),
+            is_local: session.is_local(),
+        }
     }
 
     /// Marks the session: from now on every check refuses it.
     pub fn set_closing(&mut self, id: SessionId) {
+        self.enter_if_inherited(id);
         if let Some(s) = self.sessions.get(&id) {
             s.closing.store(true, Ordering::Release);
         }
@@ -170,6 +243,7 @@ impl Tracker {
 
     /// The close is committed, or somebody else keeps its time from now on.
     pub fn remove(&mut self, id: SessionId) -> Option<Arc<Session>> {
+        self.enter_if_inherited(id);
         self.locals.remove(&id);
         self.sessions.remove(&id)
     }
@@ -182,11 +256,6 @@ impl Tracker {
         }
     }
 
-    /// Makes room for so many more sessions: growing step by step costs more than entering them.
-    pub fn reserve(&mut self, sessions: usize) {
-        self.sessions.reserve(sessions);
-    }
-
     /// Sessions that only this server knows.
     pub fn locals(&self) -> usize {
         self.locals.len()
@@ -194,12 +263,12 @@ impl Tracker {
 
     /// Number of sessions.
     pub fn len(&self) -> usize {
-        self.sessions.len()
+        self.sessions.len() + self.inherited.timeouts.len()
     }
 
     /// Is there none?
     pub fn is_empty(&self) -> bool {
-        self.sessions.is_empty()
+        self.len() == 0
     }
 
     /// When to look again: the next bucket, and at least once a tick so that a pause is noticed.
@@ -229,7 +298,7 @@ impl Tracker {
         let late = now.millis().saturating_sub(due.millis());
         self.last_look = now;
         if late > self.tick_ms && !mutant::on("pause-expires") {
-            self.forgive(now);
+            self.resumed = now;
             return Vec::new();
         }
         let (mut gone, mut left) = (Vec::new(), limit);
@@ -253,11 +322,12 @@ impl Tracker {
     }
 
     fn expire_one(&mut self, id: SessionId, entry_of: u64, now: Instant, gone: &mut Vec<SessionId>) {
+        self.enter_if_inherited(id);
         let Some(session) = self.sessions.get(&id) else { return };
         if session.bucket_ms.load(Ordering::Relaxed) != entry_of {
             return;
         }
-        let bucket = self.bucket(session.deadline_ms());
+        let bucket = self.bucket(self.status(session));
         if bucket > now.millis() {
             let session = session.clone();
             self.put(&session, bucket);
@@ -272,22 +342,14 @@ impl Tracker {
         }
     }
 
-    /// A full fresh time-out for everybody: after a pause of our own, and when leading starts.
-    pub fn forgive(&mut self, now: Instant) {
-        self.buckets.clear();
-        for (id, s) in &self.sessions {
-            s.touch(now);
-            let bucket = (s.deadline_ms() / self.tick_ms + 1).saturating_mul(self.tick_ms);
-            s.bucket_ms.store(bucket, Ordering::Relaxed);
-            self.buckets.entry(bucket).or_default().push(*id);
-        }
-    }
-
     /// The buckets as the `dump` word shows them.
     pub fn expiry_sets(&self) -> ExpirySets {
         let mut sets: BTreeMap<u64, Vec<SessionId>> = BTreeMap::new();
-        for s in self.sessions.values().filter(|s| !s.is_closing()) {
-            sets.entry(self.bucket(s.deadline_ms())).or_default().push(s.id);
+        let entered = self.sessions.values().map(|session| (session.id, self.status(session)));
+        let inherited = self.inherited.timeouts.keys().copied().map(SessionId);
+        let inherited = inherited.filter_map(|id| Some((id, self.inherited_status(id)?)));
+        for (id, status) in entered.chain(inherited).filter(|(_, status)| !status.is_closing) {
+            sets.entry(self.bucket(status)).or_default().push(id);
         }
         sets.into_iter()
             .map(|(at, mut ids)| {
@@ -297,7 +359,8 @@ impl Tracker {
             .collect()
     }
 
-    fn bucket(&self, deadline_ms: u64) -> u64 {
+    fn bucket(&self, session: SessionStatus) -> u64 {
+        let deadline_ms = session.heard.millis().saturating_add(session.timeout_ms.into());
         (deadline_ms / self.tick_ms + 1).saturating_mul(self.tick_ms)
     }
 }
@@ -335,7 +398,7 @@ mod tests {
         t.track(SessionId(1), 4000, at(500));
         assert_eq!(run_to(&mut t, 4999), vec![]);
         assert_eq!(run_to(&mut t, 60_000), vec![(5000, SessionId(1))]);
-        assert!(t.get(SessionId(1)).unwrap().is_closing());
+        assert!(t.get(SessionId(1)).unwrap().is_closing);
     }
 
     #[test]
@@ -383,7 +446,59 @@ mod tests {
         assert!(t.retime(SessionId(1), 4000, at(60_000)).is_none(), "a closing session never revives");
     }
 
+    fn inheriting(sessions: i64, silence: Option<Silence>, now: Instant) -> Tracker {
+        let mut t = Tracker::new(Duration::from_millis(TICK), now);
+        t.inherit((1..=sessions).map(|id| (id, 6000)).collect(), silence, now);
+        t
+    }
+
+    #[test]
+    fn inherited_sessions_count_at_once_and_are_entered_in_portions() {
+        let mut t = inheriting(10, None, at(500));
+        for entered in [0, 4, 8] {
+            assert_eq!((t.sessions.len(), t.len(), t.next_look()), (entered, 10, at(500)));
+            assert_eq!(t.expire(at(500), 4), vec![]);
+        }
+        assert_eq!((t.sessions.len(), t.next_look()), (10, at(1500)));
+    }
+
+    #[test]
+    fn silence_outlasts_a_role_that_ended_before_its_sessions_were_entered() {
+        let mut first = inheriting(1, None, at(0));
+        run_to(&mut first, 5000);
+        let mut second = inheriting(1, Some(Silence::new(1, first, std::iter::empty())), at(20_000));
+        assert!(second.take_unused_silence().is_none());
+        let mut third = inheriting(1, Some(Silence::new(2, second, std::iter::empty())), at(30_000));
+        assert_eq!(run_to(&mut third, 60_000), vec![(32_000, SessionId(1))]);
+        assert!(third.take_unused_silence().is_some());
+    }
+
     proptest! {
+        #[test]
+        fn inherited_sessions_behave_like_tracked_ones(
+            steps in proptest::collection::vec((0u8..5, 1i64..10, 1000u32..9000), 0..12),
+            pause in prop_oneof![Just(0), Just(50_000u64)],
+        ) {
+            let (mut lazy, mut eager) = (inheriting(8, None, at(0)), tracker());
+            (1..=8).for_each(|id| _ = eager.track(SessionId(id), 6000, at(0)));
+            for (step, id, timeout) in steps {
+                let id = SessionId(id);
+                let [seen, expected] = [&mut lazy, &mut eager].map(|t| {
+                    match step {
+                        0 => _ = t.track(id, timeout, at(100)),
+                        1 => _ = t.retime(id, timeout, at(100)),
+                        2 => t.set_closing(id),
+                        3 => _ = t.remove(id),
+                        _ => _ = t.expire(at(100), 2),
+                    }
+                    (t.get(id), t.len(), t.expiry_sets())
+                });
+                prop_assert_eq!(seen, expected);
+            }
+            let [seen, expected] = [lazy, eager].map(|mut t| (t.expire(at(100 + pause), 0), run_to(&mut t, 100_000)));
+            prop_assert_eq!(seen, expected);
+        }
+
         #[test]
         fn nobody_dies_early_nor_lives_much_longer(
             sessions in proptest::collection::vec((1u32..20_000, proptest::collection::vec(0u64..30_000, 0..6)), 1..8)

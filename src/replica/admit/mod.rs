@@ -149,7 +149,7 @@ impl Admission<'_> {
 
     fn look_up_session(&self) -> Result<(), Refusal> {
         match self.sessions.get(self.session) {
-            Some(s) if s.is_closing() => Err(Code::SessionExpired.into()),
+            Some(s) if s.is_closing => Err(Code::SessionExpired.into()),
             Some(_) if self.moved => Err(Code::SessionMoved.into()),
             Some(_) => Ok(()),
             None if !self.leads => Err(Code::UnknownSession.into()),

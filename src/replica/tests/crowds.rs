@@ -249,6 +249,6 @@ fn a_leader_that_leads_again_remembers_who_was_silent() {
         w.now.mono = Instant::from_millis(90_000);
         w.node.lead(next, w.now);
         assert_eq!(ticks_to_the_end(&mut w), ticks, "epoch {next}");
-        assert!(w.shared.with_sessions(|s| s.get(SessionId(5)).is_some_and(|s| s.is_closing())));
+        assert!(w.shared.with_sessions(|s| s.get(SessionId(5)).is_some_and(|s| s.is_closing)));
     }
 }

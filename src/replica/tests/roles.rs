@@ -354,7 +354,7 @@ fn a_leader_keeps_the_time_that_its_learners_tell() {
     let touch = Touch { session: SessionId(77), timeout: 9000 };
     w.node.touched(ServerId(2), &[touch, Touch { session: SessionId(1), timeout: 5 }], w.now);
     w.shared.with_sessions(|s| {
-        assert_eq!(s.get(SessionId(77)).unwrap().timeout_ms(), 9000);
+        assert_eq!(s.get(SessionId(77)).unwrap().timeout_ms, 9000);
         assert_eq!(s.len(), 1);
     });
     assert!(w.node.revalidate(LinkId(8), touch, w.now).valid);

@@ -218,8 +218,7 @@ fn of_sessions(source: &LiveSource<'_>, shared: Option<&Arc<Shared>>, looker: &L
             total += global.len();
             let each = global.buckets.iter().flat_map(|(at, ids)| ids.iter().map(move |id| (*id, *at)));
             for (id, at) in each.take(CONSOLE_ROWS) {
-                let timeout =
-                    shared.with_sessions(|all| all.get(id).map_or(0, |session| session.timeout_ms()));
+                let timeout = shared.with_sessions(|all| all.get(id).map_or(0, |session| session.timeout_ms));
                 lines.insert(
                     id,
                     SessionLine { timeout_ms: timeout.into(), left_ms: Some(at - now), ..empty(id) },

@@ -20,7 +20,7 @@ use crate::limits::FREED_AT_ONCE;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::proto::EventKind;
-use crate::replica::{Conn, Event, Observe, SessionEvent, Store, operation_of};
+use crate::replica::{Conn, Event, Observe, SessionEvent, operation_of};
 use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
@@ -141,9 +141,9 @@ impl Observer {
 }
 
 impl Observe for Observer {
-    fn discard(&self, state: Store) {
-        if state.tree.node_count() > FREED_AT_ONCE {
-            dispose(state);
+    fn discard(&self, entries: usize, table: Box<dyn Send>) {
+        if entries > FREED_AT_ONCE {
+            dispose(table);
         }
     }
 

@@ -11,14 +11,13 @@
 //!   learner that once spoke for its clients did not.
 //! * Only who was silent for so long that its client has given its server up counts as silent at all.
 
-use crate::session::Tracker;
-use crate::types::{Instant, ServerId, SessionId};
-use std::collections::HashMap;
+use super::Tracker;
+use crate::types::{Instant, SessionId};
 use std::time::Duration;
 
 /// The sessions of a leader whose role is over.
 #[derive(Debug)]
-pub(super) struct Silence {
+pub struct Silence {
     epoch: u32,
     sessions: Tracker,
     /// Until then all were heard that could speak.
@@ -27,8 +26,8 @@ pub(super) struct Silence {
 
 impl Silence {
     /// `told`: when each learner spoke for its clients last.
-    pub fn new(epoch: u32, sessions: Tracker, told: &HashMap<ServerId, Instant>) -> Silence {
-        let heard_until = told.values().copied().fold(sessions.last_look(), Instant::min);
+    pub fn new(epoch: u32, sessions: Tracker, told: impl Iterator<Item = Instant>) -> Silence {
+        let heard_until = told.fold(sessions.last_look(), Instant::min);
         Silence { epoch, sessions, heard_until }
     }
 
@@ -37,12 +36,17 @@ impl Silence {
         self.epoch.checked_add(1) == Some(epoch)
     }
 
+    /// Number of sessions that it knows.
+    pub fn sessions(&self) -> usize {
+        self.sessions.len()
+    }
+
     /// How long the session was silent.
     pub fn of(&self, id: SessionId) -> Duration {
         let Some(session) = self.sessions.get(id) else { return Duration::ZERO };
-        let silent = self.heard_until.since(Instant::from_millis(session.heard_ms()));
+        let silent = self.heard_until.since(session.heard);
         // ZooKeeper's clients look for another server after two thirds of their time-out.
-        let given_up = silent >= Duration::from_millis(session.timeout_ms().into()) * 2 / 3;
+        let given_up = silent >= Duration::from_millis(session.timeout_ms.into()) * 2 / 3;
         if given_up { silent } else { Duration::ZERO }
     }
 }
