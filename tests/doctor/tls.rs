@@ -58,3 +58,15 @@ fn certificates_that_end_and_ports_that_speak_no_tls() {
     std::fs::remove_file(&soon).unwrap();
     doctor(&[], &["tls", "--config", &config]).names("tls", "DOC_TLS_STORE", "store");
 }
+
+#[test]
+fn the_stores_of_the_quorum_and_of_the_metrics_port_are_looked_at() {
+    let dir = Dir::new("doctor-tls-others");
+    let soon = store(&dir, "soon.pem", &["localhost"], 10);
+    for prefix in ["ssl.quorum.", "metricsProvider.ssl."] {
+        let store = format!("{prefix}keyStore.location={soon}\n{prefix}keyStore.type=PEM\n");
+        let config = dir.write("zoo.cfg", &format!("dataDir=data\nclientPort=2181\n{store}"));
+        let told = doctor(&[], &["tls", "--config", &config.display().to_string()]);
+        assert!(told.text().contains(&format!("({prefix}keyStore) ends in")), "{}", told.text());
+    }
+}

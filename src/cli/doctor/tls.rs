@@ -54,7 +54,11 @@ pub fn run(args: &TlsArgs, here: &DoctorContext, report: &mut Report) -> Result<
     let unified =
         settings.client.client_port.filter(|_| settings.client.port_unification && here.config.is_some());
     if here.config.is_some() {
-        stores(&settings.tls.client, report);
+        stores(&settings.tls.client, "ssl.", report);
+        let others = [(&settings.tls.quorum, "ssl.quorum."), (&settings.metrics.tls, "metricsProvider.ssl.")];
+        for (side, prefix) in others.into_iter().filter(|(side, _)| side.key_store.location.is_some()) {
+            stores(side, prefix, report);
+        }
         if port.is_none() && unified.is_none() && args.server.is_none() {
             report.find(Finding::warning(
                 Doc::TlsOff,
@@ -70,14 +74,14 @@ pub fn run(args: &TlsArgs, here: &DoctorContext, report: &mut Report) -> Result<
 }
 
 /// The files of the configuration, as the server would load them.
-fn stores(side: &TlsSide, report: &mut Report) {
+fn stores(side: &TlsSide, prefix: &str, report: &mut Report) {
     for (name, store) in [("key store", &side.key_store), ("trust store", &side.trust_store)] {
         kind(name, store, report);
     }
-    match Material::load(side, "ssl.") {
+    match Material::load(side, prefix) {
         Ok(material) => {
             if let Some(ends) = material.own_not_after {
-                ending("the server's certificate (ssl.keyStore)", ends, report);
+                ending(&format!("the server's certificate ({prefix}keyStore)"), ends, report);
             }
             for der in material.trusted.iter() {
                 if let Ok(authority) = Certificate::read(der) {
