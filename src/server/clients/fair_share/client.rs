@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::meter::{Cost, Meter};
 use super::request::{Asked, without_data};
 use super::rules::Rules;
-use crate::auth::{Identities, Providers};
+use crate::auth::{Identities, Providers, is_super};
 use crate::limits::{
     DELAYED_AND_REFUSED_BYTES, DELAYED_BYTES, LONGEST_DELAY_MS, RELEASED_AT_ONCE, RELEASED_EVERY_MS,
 };
@@ -156,7 +156,9 @@ impl Client {
         }
         let cost = Cost { bytes: asked.cost.bytes + self.answered.swap(0, Ordering::Relaxed), ..asked.cost };
         let mut charges: Vec<(&Arc<Meter>, Cost)> = state.meters.iter().map(|meter| (meter, cost)).collect();
-        if let Some(rules) = &state.rules {
+        if let Some(rules) = &state.rules
+            && !state.identities.as_ref().is_some_and(|identities| is_super(identities))
+        {
             for (path, cost) in &asked.paths {
                 charges.extend(rules.of_path(path).map(|meter| (meter, *cost)));
             }
