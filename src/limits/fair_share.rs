@@ -25,3 +25,7 @@ pub const RELEASED_AT_ONCE: usize = 64;
 
 /// Shortest time between two log lines about one limit, ms.
 pub const LIMIT_NAMED_EVERY_MS: u64 = 10_000;
+
+/// How much nicer than others the thread of connections over a limit is. It gets a third of their processor time: with
+/// less, pings would wait, and so would a write while this thread reads the tree.
+pub const OVER_LIMIT_NICENESS: i32 = 5;

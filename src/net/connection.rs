@@ -20,12 +20,13 @@
 
 use std::future::Future;
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::runtime::Handle;
 use tracing::{debug, warn};
 
 use super::budget::LargeBudget;
@@ -122,6 +123,10 @@ where
         }
     }
 
+    pub(super) fn moves_to(&self) -> Option<Handle> {
+        self.service.moves_to(self.place.client())
+    }
+
     /// Goes on as far as it can without waiting.
     fn drive(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<CloseReason> {
         self.say_waiting(false);
@@ -174,7 +179,7 @@ where
                 },
             }
             if self.service.is_over_limit(self.place.client()) {
-                return yield_to_sockets(cx);
+                break;
             }
         }
         cx.waker().wake_by_ref(); // this peer sends without a pause, or its answer is long: others first
@@ -438,14 +443,6 @@ where
             }
         }
     }
-}
-
-/// The task goes on when the runtime has looked at the sockets of all others. One that only wakes itself comes before those.
-fn yield_to_sockets<T>(cx: &mut Context<'_>) -> Poll<T> {
-    if pin!(tokio::task::yield_now()).poll(cx).is_ready() {
-        cx.waker().wake_by_ref();
-    }
-    Poll::Pending
 }
 
 impl<S, V> Future for Connection<S, V>

@@ -21,6 +21,7 @@ use super::connection::{Connection, ConnectionLimits};
 use super::registry::Registry;
 use super::secure::{Wire, greet};
 use super::service::{NetEvent, Peer, Service};
+use super::task::ConnectionTask;
 use crate::limits::{ACCEPT_PAUSE_MS, DEFAULT_LISTEN_BACKLOG, OWN_PAUSE_MS, REFUSALS_LOGGED_PER_SECOND};
 use crate::types::Instant;
 
@@ -148,7 +149,7 @@ fn admit<V: Service>(stream: TcpStream, address: SocketAddr, front: &Arc<Front<V
                         front.service.count(NetEvent::Plain { local: peer.ip.is_loopback() });
                     }
                     let (service, limits) = (Arc::clone(&front.service), Arc::clone(&front.limits));
-                    tokio::spawn(Connection::plain(stream, service, place, limits));
+                    tokio::spawn(ConnectionTask::new(Connection::plain(stream, service, place, limits)));
                 }
                 _ => drop(tokio::spawn(greet(stream, Arc::clone(front), place))),
             }

@@ -35,6 +35,7 @@ mod scratch;
 pub mod secure;
 pub mod service;
 mod stage;
+mod task;
 pub mod throttle;
 pub mod waker;
 

@@ -21,6 +21,7 @@ use super::connection::Connection;
 use super::listener::Front;
 use super::registry::Admission;
 use super::service::{CloseReason, NetEvent, Service};
+use super::task::ConnectionTask;
 use super::waker::{Kill, TaskWaker};
 use crate::auth::sasl::Refusal;
 use crate::tls::unify::{Speaks, detect};
@@ -115,11 +116,13 @@ impl<V: Service> Greeting<'_, V> {
         let Some(place) = self.place.take() else { return };
         let (service, limits) = (Arc::clone(&self.front.service), Arc::clone(&self.front.limits));
         match opened {
-            Opened::Plain(stream) => Connection::plain(stream, service, place, limits).await,
+            Opened::Plain(stream) => {
+                ConnectionTask::new(Connection::plain(stream, service, place, limits)).await
+            }
             Opened::Tls(stream, identity) => {
                 service.secured(place.client(), identity.as_ref());
                 place.touch(service.now().mono);
-                Connection::new(*stream, service, place, limits).await;
+                ConnectionTask::new(Connection::new(*stream, service, place, limits)).await;
             }
         }
     }

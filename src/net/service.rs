@@ -15,6 +15,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::runtime::Handle;
+
 use super::TaskWaker;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
@@ -238,6 +240,11 @@ pub trait Service: Send + Sync + 'static {
     /// Does the client ask for more than its share? Asked after each read.
     fn is_over_limit(&self, _client: &Self::Client) -> bool {
         false
+    }
+
+    /// The runtime on which the connection goes on, if it is not the caller's. Asked before each poll.
+    fn moves_to(&self, _client: &Self::Client) -> Option<Handle> {
+        None
     }
 
     /// Bytes that are outgoing.

@@ -36,6 +36,9 @@ const CONNS: usize = 4;
 const BLOCKS: usize = 50;
 /// Gets a second of the others.
 const RATE: u32 = 2000;
+/// Rounds of the row, and of each figure beside it. Single rounds differ by more than the target allows.
+const ROUNDS: usize = 15;
+const ROUNDS_BESIDE: usize = 5;
 const CLOSE_XID: i32 = i32::MAX;
 
 /// Runs the rows. Beside each stand a client without a limit, and one that keeps to the limit by itself.
@@ -49,7 +52,8 @@ pub fn run(
     let ratios = |limit: &str, writes| -> io::Result<Vec<f64>> {
         let server = servers::start(programs, Kind::Oxkeeper, &(place.zoo_cfg(ports::free()) + limit))?;
         scenes::prepare(server.addr)?;
-        (0..if quick { 1 } else { 5 }).map(|_| others(&server, place, writes)).collect()
+        let rounds = if limit.is_empty() { ROUNDS_BESIDE } else { ROUNDS };
+        (0..if quick { 1 } else { rounds }).map(|_| others(&server, place, writes)).collect()
     };
     let row = |(id, size)| {
         let values = ratios(&limit, (ASKED, size))?;

@@ -155,3 +155,33 @@ fn a_reload_changes_limits_and_ends_nothing() {
     batch.send(&out).unwrap();
     assert!((0..500).all(|_| batch.reply().unwrap().err == 0));
 }
+
+#[test]
+fn the_limit_of_a_path_spares_the_super_user() {
+    let digest = generate_digest(DigestAlgorithm::Sha1, BATCH);
+    let super_user = format!("DigestAuthenticationProvider.superDigest={digest}");
+    let server = start(&[super_user, "limit.all.path=/".to_owned(), "limit.all.writes=1".to_owned()]);
+    let (mut root, mut other) = (log_in(&server), Wire::connect(server.port(), 10_000).unwrap());
+    assert_eq!(root.create("/n", b"", 0).unwrap(), 0);
+    let [of_other, of_root] = [&mut other, &mut root].map(|wire| {
+        let out = sets(wire, 50);
+        wire.send(&out).unwrap();
+        (0..50).filter(|_| wire.reply().unwrap().err == 0).count()
+    });
+    assert!(of_other < 50);
+    assert_eq!(of_root, 50);
+}
+
+#[test]
+fn a_connection_that_goes_over_its_limit_again_and_again_loses_no_answer() {
+    let server = start(&[format!("limit.batch.who={}", batch()), "limit.batch.writes=200".to_owned()]);
+    let mut batch = log_in(&server);
+    assert_eq!(batch.create("/n", b"", 0).unwrap(), 0);
+    for count in std::iter::once(300).chain([20, 1].repeat(10)) {
+        let out = sets(&mut batch, count);
+        batch.send(&out).unwrap();
+        let replies: Vec<_> = (0..count).map(|_| batch.reply().unwrap()).collect();
+        assert!(replies.iter().all(|reply| reply.err == 0) && replies.is_sorted_by_key(|reply| reply.xid));
+    }
+    server.logged("limit.batch: requests have to wait");
+}

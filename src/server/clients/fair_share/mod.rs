@@ -7,6 +7,7 @@
 //! | [`rules`] | the limits in force, and who falls under which |
 //! | [`meter`] | what one subject of a limit has used |
 //! | [`client`] | a connection and its requests that wait |
+//! | [`executor`] | the thread of connections that are over a limit |
 //! | [`request`] | what a request asks of the server |
 //!
 //! # Invariants
@@ -16,13 +17,14 @@
 //!   waits that the connection is not read.
 
 pub mod client;
+pub mod executor;
 pub mod meter;
 pub mod request;
 pub mod rules;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
@@ -31,6 +33,7 @@ use crate::config::fair_share::Limit;
 use crate::replica::Conn;
 use crate::types::{ConnId, Instant};
 use client::Client;
+use executor::OverLimitExecutor;
 use rules::Rules;
 
 /// Parts of the table of connections, so that threads seldom meet.
@@ -45,6 +48,8 @@ pub struct FairShare {
     due: Mutex<BTreeMap<(Instant, ConnId), Arc<Conn>>>,
     /// Something is due earlier than before.
     earlier: Notify,
+    /// Started when the first request has to wait.
+    pub executor: OnceLock<OverLimitExecutor>,
 }
 
 impl FairShare {
@@ -56,6 +61,7 @@ impl FairShare {
             clients: std::array::from_fn(|_| Mutex::default()),
             due: Mutex::default(),
             earlier: Notify::new(),
+            executor: OnceLock::new(),
         }
     }
 

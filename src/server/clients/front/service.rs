@@ -15,6 +15,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use tokio::runtime::Handle;
+
 use super::super::handshakes;
 use super::{Front, WakeTask};
 use crate::admin::Word;
@@ -31,6 +33,7 @@ use crate::replica::{
 };
 use crate::server::auth::logins::Token;
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
+use crate::server::clients::fair_share::executor::OverLimitExecutor;
 use crate::server::runtime::CoreMessage;
 use crate::server::telemetry::source::WordSource;
 use crate::tls::X509Identity;
@@ -235,7 +238,9 @@ impl Service for Front {
     fn submit(&self, mut batch: Vec<CoreMessage>) {
         if let Some(serving) = self.present() {
             match &serving.short {
-                Some(short) if batch.len() == 1 => batch.drain(..).for_each(|message| short.submit(message)),
+                Some(short) if batch.len() == 1 && !OverLimitExecutor::is_current() => {
+                    batch.drain(..).for_each(|message| short.submit(message))
+                }
                 _ => drop(serving.core.push_all(&mut batch)),
             }
         }
@@ -263,6 +268,11 @@ impl Service for Front {
     #[inline]
     fn is_over_limit(&self, conn: &Conn) -> bool {
         self.fair_share.is_on() && self.fair_share.known(conn.id).is_some_and(|client| client.has_waiting())
+    }
+
+    #[inline]
+    fn moves_to(&self, conn: &Conn) -> Option<Handle> {
+        self.fair_share.executor.get()?.destination(self.is_over_limit(conn))
     }
 
     fn outgoing_len(&self, conn: &Conn) -> usize {

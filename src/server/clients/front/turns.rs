@@ -9,6 +9,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::task::JoinSet;
+use tracing::warn;
+
 use super::Front;
 use crate::limits::RELEASED_AT_ONCE;
 use crate::net::{CloseReason, Service as _, Verdict};
@@ -16,6 +19,7 @@ use crate::os::clock;
 use crate::proto::OpCode;
 use crate::replica::{Accepted, Conn, accept, turn_away};
 use crate::server::clients::fair_share::client::{Client, State, Turn};
+use crate::server::clients::fair_share::executor::OverLimitExecutor;
 use crate::server::clients::fair_share::request;
 use crate::server::runtime::CoreMessage;
 use crate::types::Now;
@@ -115,6 +119,25 @@ impl Front {
 
     /// Hands on requests whose turn has come, for as long as the server runs.
     pub async fn release_delayed(self: Arc<Self>) {
+        self.fair_share.is_earlier().await;
+        match OverLimitExecutor::start() {
+            Ok(executor) => {
+                let executor = self.fair_share.executor.get_or_init(|| executor);
+                // The set ends the loop when this task is aborted.
+                let mut task = JoinSet::new();
+                task.spawn_on(Arc::clone(&self).release_loop(), executor.handle());
+                task.join_all().await;
+            }
+            Err(e) => {
+                warn!(
+                    "clients over a limit share the threads of others: {e}; raise the limit of threads (TasksMax)"
+                );
+                self.release_loop().await;
+            }
+        }
+    }
+
+    async fn release_loop(self: Arc<Self>) {
         loop {
             let pause = self.fair_share.next_due().map_or(IDLE, |at| at.since(clock::mono()));
             if !pause.is_zero() {

@@ -1,0 +1,86 @@
+//! The thread that serves connections while they are over a limit.
+//!
+//! Refused requests still have to be read and answered. On a thread of connections that work would stand in front of
+//! the requests of others.
+//!
+//! # Invariants
+//!
+//! * All such connections share one thread of lower priority, which lives as long as the process.
+//! * That thread never runs the core loop, because everybody waits for the core.
+
+use std::cell::Cell;
+use std::io;
+
+use rustix::process::{getpriority_process, setpriority_process};
+use tokio::runtime::{Builder, Handle};
+
+use crate::limits::OVER_LIMIT_NICENESS;
+
+thread_local! {
+    static IS_CURRENT: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The runtime of that thread, and the one that connections return to.
+pub struct OverLimitExecutor {
+    own: Handle,
+    usual: Handle,
+}
+
+impl OverLimitExecutor {
+    /// Starts the thread. Called within the runtime of connections.
+    pub fn start() -> io::Result<OverLimitExecutor> {
+        // Wakes of sockets come from other threads: they take turns with a connection that is never idle.
+        let runtime = Builder::new_current_thread().global_queue_interval(2).enable_time().build()?;
+        let own = runtime.handle().clone();
+        let (hand_over, handed) = std::sync::mpsc::channel::<tokio::runtime::Runtime>();
+        let started = std::thread::Builder::new().name("over-limit".to_owned()).spawn(move || {
+            IS_CURRENT.set(true);
+            // On Linux niceness is a thread's. Where it cannot be changed, the thread still keeps the work apart.
+            let _ = getpriority_process(None)
+                .and_then(|usual| setpriority_process(None, usual + OVER_LIMIT_NICENESS));
+            handed.iter().for_each(|runtime| runtime.block_on(std::future::pending()));
+        });
+        match started {
+            Ok(_) => drop(hand_over.send(runtime)),
+            // Dropping a runtime within another one panics.
+            Err(_) => runtime.shutdown_background(),
+        }
+        started.map(|_| OverLimitExecutor { own, usual: Handle::current() })
+    }
+
+    /// Does the caller run on that thread?
+    #[inline]
+    pub fn is_current() -> bool {
+        IS_CURRENT.get()
+    }
+
+    /// The runtime of that thread.
+    pub fn handle(&self) -> &Handle {
+        &self.own
+    }
+
+    /// Where a connection belongs, unless the caller runs there.
+    pub fn destination(&self, is_over_limit: bool) -> Option<Handle> {
+        (is_over_limit != Self::is_current())
+            .then(|| if is_over_limit { &self.own } else { &self.usual }.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn work_moves_to_a_nicer_thread_and_back() {
+        let executor = OverLimitExecutor::start().unwrap();
+        let niceness = || getpriority_process(None).unwrap();
+        let usual = niceness();
+        assert!(executor.destination(false).is_none());
+        let there = executor.destination(true).unwrap().spawn(async move {
+            assert!(executor.destination(true).is_none());
+            assert_eq!(niceness(), (usual + OVER_LIMIT_NICENESS).min(19));
+            executor.destination(false).unwrap().spawn(async { OverLimitExecutor::is_current() }).await
+        });
+        assert!(!there.await.unwrap().unwrap());
+    }
+}
