@@ -191,19 +191,21 @@ fn admit(shared: &Arc<Shared>, conn: Conn, who: &Who, first: Packet, from: Socke
     };
     let said = first.data.as_ref().and_then(|data| LearnerInfo::decode(data).ok());
     shared.enter(link, said.and_then(|info| info.server), true);
-    shared.tell(LinkEvent::Accepted { link, from: from_text });
-    let charge = Charge::default();
-    shared.tell(LinkEvent::Packets { link, packets: vec![first], charge });
-    run_link(shared, link, conn, false, Some(from));
+    run_link(shared, link, conn, false, Some(from), || {
+        shared.tell(LinkEvent::Accepted { link, from: from_text });
+        shared.tell(LinkEvent::Packets { link, packets: vec![first], charge: Charge::default() });
+    });
 }
 
-/// Starts both directions of a link that was entered.
+/// Starts both directions of a link that was entered. `announce` is called when packets can leave, and before any is
+/// read: whoever hears of the link may send and hang up at once.
 pub fn run_link(
     shared: &Arc<Shared>,
     link: super::LinkId,
     conn: Conn,
     learns: bool,
     stranger: Option<SocketAddr>,
+    announce: impl FnOnce(),
 ) {
     let found = shared.links.lock().get(&link).map(|l| (Arc::clone(&l.outbox), l.member));
     // Hung up already: there was nothing to send.
@@ -223,6 +225,7 @@ pub fn run_link(
         Some(bandwidth) => Box::new(Limited::new(writing, bandwidth)),
         None => writing,
     });
+    announce();
     let sending = shared.acceptor.spawn(send::run(
         Arc::clone(shared),
         link,

@@ -38,10 +38,7 @@ pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
             Err(why) => Err(why),
         };
         match outcome {
-            Ok(conn) => {
-                me.tell(LinkEvent::Up { link });
-                run_link(&me, link, conn, true, None);
-            }
+            Ok(conn) => run_link(&me, link, conn, true, None, || me.tell(LinkEvent::Up { link })),
             Err(why) => {
                 warn!(%to, ?port, "cannot connect to be brought up: {why}");
                 me.over(link, why);

@@ -74,7 +74,14 @@ impl Node {
             follower_nodelay: true,
         };
         let (sender, events) = unbounded_channel();
-        let tell: LinkEvents = Arc::new(move |event| drop(sender.send(event)));
+        let tell: LinkEvents = Arc::new(move |event| {
+            let is_greeting = matches!(&event, LinkEvent::Packets { packets, .. } if packets[0].kind == PacketKind::FollowerInfo);
+            drop(sender.send(event));
+            // The test acts on a new link while its thread has not gone on, as on a busy machine.
+            if is_greeting {
+                std::thread::sleep(Duration::from_millis(20));
+            }
+        });
         let links =
             Links::start(config, Arc::new(PeerAuth::default()), Arc::new(Stages), tell, Arc::default())
                 .unwrap();
