@@ -214,6 +214,7 @@ impl Tree {
                 None => {
                     cursor.levels.pop();
                 }
+                Some(id) if id >= cursor.barrier => {}
                 Some(id) => {
                     cursor.path.truncate(level.path_len);
                     cursor.path.push(b'/');
@@ -245,9 +246,8 @@ impl Tree {
         cursor.nodes += 1;
         let living = self.store.children(id);
         let gone = active.zombies.get(&id).map_or(&[][..], Vec::as_slice);
-        let mut children = Vec::with_capacity(living.len() + gone.len());
-        children.extend(living.iter().filter(|&&c| c < cursor.barrier));
-        children.extend_from_slice(gone);
+        // A plain copy, because there may be millions: younger ones are skipped when their turn comes.
+        let children = [living, gone].concat();
         if !children.is_empty() {
             cursor.levels.push(Level { children: children.into_iter(), path_len: cursor.path.len() });
         }
