@@ -11,6 +11,9 @@ pub const CORE_BUDGET_MS: u64 = 4;
 /// Connections that the core wakes between two looks at its budget.
 pub const WOKEN_AT_ONCE: usize = 64;
 
+/// Connections that are ended on the thread that ends them all, a microsecond each.
+pub const KILLED_BY_CALLER: usize = 1024;
+
 /// A step that takes longer is named in the log, ms: ten times what is allowed.
 pub const STEP_WARNING_MS: u64 = 100;
 

@@ -1,14 +1,20 @@
 //! Watches and long answers: how much of them is done in one step.
 
-/// Watches of closed connections that every change of the table takes out, 1.5 microseconds each: a connection with
-/// few is gone at once, and the memory of one with millions comes back also where no timer asks for it.
-pub const WATCHES_SWEPT_PER_CHANGE: usize = 8;
+/// Watches of closed connections that every removal takes out, 1.5 microseconds each: a connection with few is gone at
+/// once.
+pub const WATCHES_SWEPT_PER_REMOVAL: usize = 8;
+
+/// The same for every new watch: memory comes back faster than clients take it. A setWatches adds thousands in one step.
+pub const WATCHES_SWEPT_PER_ADD: usize = 2;
 
 /// Watches of closed connections that are taken out under one hold of the table: about 1.5 ms.
 pub const WATCHES_SWEPT_AT_ONCE: usize = 1024;
 
 /// Watches that a listing copies out under one hold of the table: about 1 ms.
 pub const WATCHES_LISTED_AT_ONCE: usize = 4096;
+
+/// Notifications that one step queues for one transaction: about 2 ms.
+pub const EVENTS_AT_ONCE: usize = 4096;
 
 /// Names of children in one piece of a long listing: what creating or deleting a child makes anew, 15 KiB.
 pub const NAMES_IN_A_PIECE: usize = 1024;

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 
 use super::service::{Peer, Service};
 use super::waker::{Kill, TaskWaker};
-use crate::limits::{CLOSED_APART_MS, CLOSED_AT_ONCE};
+use crate::limits::{CLOSED_APART_MS, CLOSED_AT_ONCE, KILLED_BY_CALLER};
 use crate::types::{ConnId, Instant};
 
 /// Ids of connections; one sequence for all listeners.
@@ -178,10 +178,13 @@ impl<C: Send + Sync + 'static> Registry<C> {
         self.inner.lock().entries.values().cloned().collect()
     }
 
-    /// Ends all of them.
+    /// Ends all of them. A crowd is woken by a thread of its own, because the caller may be the core.
     pub fn kill_all(&self, why: Kill) {
-        for entry in self.all() {
-            entry.waker.kill(why);
+        let wakers: Arc<[_]> = self.inner.lock().entries.values().map(|entry| entry.waker.clone()).collect();
+        let is_crowd = wakers.len() > KILLED_BY_CALLER;
+        let kill = move || wakers.iter().for_each(|waker| waker.kill(why));
+        if !is_crowd || std::thread::Builder::new().name("close".to_owned()).spawn(kill.clone()).is_err() {
+            kill();
         }
     }
 

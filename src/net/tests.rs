@@ -303,6 +303,19 @@ async fn a_killed_connection_sends_what_was_outgoing_and_ends() {
     assert_eq!(rig.end().await, (frame(b"last event"), CloseReason::Shutdown.to_string()));
 }
 
+#[test]
+fn a_crowd_is_killed_whole_and_a_connection_that_comes_afterwards_is_not() {
+    let (service, registry) = (Echo::default(), Registry::new(None, None, 1000));
+    let admit =
+        || registry.admit(peer(), Instant(1), |id, waker| service.open(id, peer(), waker)).expect("room");
+    let crowd: Vec<_> = (0..=crate::limits::KILLED_BY_CALLER).map(|_| admit()).collect();
+    registry.kill_all(Kill::NotServing);
+    let later = admit();
+    let all_killed = || crowd.iter().all(|place| place.waker().killed() == Some(Kill::NotServing));
+    (0..10_000).take_while(|_| !all_killed()).for_each(|_| std::thread::sleep(Duration::from_millis(1)));
+    assert!(all_killed() && later.waker().killed().is_none());
+}
+
 #[tokio::test]
 async fn a_dropped_task_gives_its_place_back() {
     let rig = Rig::connected(1000).await;

@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * A read is answered here only while no earlier request of its connection is under
-//!   way; otherwise it follows that request through the core.
+//!   way, and all events of the last change are queued; otherwise it follows those through the core.
 //! * Auth packets are handled at once, as in ZooKeeper: requests behind them already
 //!   have the new identity, requests before them keep the old one.
 //! * While a SASL token is being looked at nothing is taken from its connection.
@@ -16,6 +16,7 @@ use super::login;
 use super::observe::Event;
 use super::pipeline::Request;
 use super::read::{self};
+use super::set_watches;
 use super::shared::Shared;
 use crate::auth::AuthOutcome;
 use crate::auth::reason::Reason;
@@ -89,16 +90,19 @@ fn request(
     let served = op.filter(|op| serves(*op));
     // What keeps a session alive, or ends it, is never refused for being late.
     let throttled = throttled && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
-    if let Some(op) = served
-        && !op.is_ordered()
-        && !throttled
-        && (conn.in_flight() == 0 || mutant::on("read-overtakes-write"))
-    {
-        if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) {
-            read::set_watches(shared, conn, r.rest(), op);
+    let waits = conn.in_flight() > 0 && !mutant::on("read-overtakes-write");
+    let watches = match served {
+        Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) if !throttled => {
+            set_watches::begin(shared, conn, op, r.rest(), waits)
         }
+        _ => None,
+    };
+    if let Some(op) = served
+        && !(op.is_ordered() || throttled || waits || watches.is_some())
+        && let Some(store) = shared.store_for_clients()
+    {
         let ask = Ask { conn, xid: header.xid, op, record: r.rest(), holder: Holder::Live, received };
-        read::answer(shared, &shared.store(), &ask, now.mono);
+        read::answer(shared, &store, &ask, now.mono);
         return Accepted::Answered;
     }
     let weight =
@@ -108,10 +112,11 @@ fn request(
         conn: conn.clone(),
         xid: header.xid,
         op: served,
-        record: keep(r.rest()),
+        record: keep(if watches.is_some() { set_watches::WITHOUT_PATHS } else { r.rest() }),
         identities: conn.identities(),
         received,
         throttled,
+        watches,
     }))
 }
 

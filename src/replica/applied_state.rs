@@ -4,9 +4,22 @@
 //!
 //! * What is applied is committed. Both only grow, until a role or a database begins.
 
-use super::observe::{Applied, Event, Round, Work};
+use super::observe::{Applied, Event, Round, SessionQueue, Work};
+use super::pipeline::Pending;
 use super::shared::Shared;
-use crate::types::Zxid;
+use crate::tree;
+use crate::types::{SessionId, Zxid};
+
+/// A transaction that the tree shows, and that has no reply yet.
+pub(super) struct Unanswered {
+    pub pending: Pending,
+    pub applied: tree::Applied,
+    /// Outstanding changes that it has made needless.
+    pub remembered: usize,
+    /// On a learner: the session whose queue waited for it, and that queue's figures.
+    pub queued: Option<SessionId>,
+    pub queue: Option<SessionQueue>,
+}
 
 #[derive(Default)]
 pub(super) struct AppliedState {
@@ -16,6 +29,8 @@ pub(super) struct AppliedState {
     pub behind: bool,
     /// Nothing behind this transaction is applied before somebody has looked at the tree.
     pub stop: Option<Zxid>,
+    /// The last transaction, while notifications of it are left.
+    pub unanswered: Option<Box<Unanswered>>,
     pub round: Round,
     /// Does anybody want to know of changes? `None`: to be looked up.
     pub has_watchers: Option<bool>,

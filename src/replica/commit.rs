@@ -8,13 +8,14 @@
 //!   for the tree: answers to syncs of the leader ([`Node::synced`]), snapshots for learners
 //!   ([`Node::stop_at`]), the end of a hand-over ([`Node::finish`]). Reads wait in the same queue.
 //! * The events of a transaction are queued before its reply, and its reply before any answer that
-//!   is computed after it.
+//!   is computed after it. Where the events take several steps, the reply waits as [`Unanswered`].
 //! * A transaction after which the tree differs from its digest is answered by nobody, nor is
 //!   anything after it.
 
+use super::applied_state::Unanswered;
 use super::ask::{Ask, Holder};
 use super::audit;
-use super::conn::{Conn, Phase};
+use super::conn::Phase;
 use super::node::Node;
 use super::observe::{Applied, Event, Round, SessionEvent, Work};
 use super::pipeline::{Confirmed, Entry, Pending, Request, Source};
@@ -32,7 +33,7 @@ use crate::tree::Changes;
 use crate::txn::{Record, Txn, kind};
 use crate::types::stages::StageTimes;
 use crate::types::{Now, ServerRole, SessionId, Zxid, mutant, path};
-use std::sync::Arc;
+use crate::watch::Watches;
 use std::sync::atomic::Ordering;
 
 impl Node {
@@ -80,17 +81,24 @@ impl Node {
         self.work + STEP_WORK
     }
 
+    /// Has nothing more to be answered in the step that ends at `end`?
+    #[inline]
+    pub(super) fn is_step_over(&self, end: u64) -> bool {
+        self.work >= end || self.delivery.is_unfinished()
+    }
+
     fn step(&mut self, now: Now) {
         let shared = self.shared.clone();
         let commits = self.applied.committed() > self.applied.last();
         if commits {
             self.round_begins(&shared);
         }
+        self.resume_delivery(&shared, now);
         self.answer_unfinished(&shared, now);
         let end = self.step_end();
         while self.work_off(&shared, end, now) {}
-        let unfinished =
-            matches!(&self.role, RoleState::Learning(learning) if !learning.unfinished.is_empty());
+        let unfinished = self.delivery.is_unfinished()
+            || matches!(&self.role, RoleState::Learning(learning) if !learning.unfinished.is_empty());
         self.applied.behind =
             !self.digest_state.is_lost() && (unfinished || self.pipeline.is_ready(self.applied.committed()));
         self.answer_syncs(end, now);
@@ -105,6 +113,18 @@ impl Node {
         }
         if self.digest_state.is_lost() {
             self.stop_serving("this server's tree differs from the ensemble's");
+        }
+    }
+
+    /// Tells the next portion of the last transaction's watchers, and replies behind the last one.
+    fn resume_delivery(&mut self, shared: &Shared, now: Now) {
+        if !self.delivery.is_unfinished() {
+            return;
+        }
+        let mut store = shared.store.write();
+        self.work += self.delivery.resume(shared, &mut self.dirty_conns);
+        if let Some(unanswered) = self.applied.unanswered.take_if(|_| !self.delivery.is_unfinished()) {
+            self.answer(shared, &mut store, *unanswered, self.work, now);
         }
     }
 
@@ -131,17 +151,21 @@ impl Node {
         let mut store = shared.store.write();
         self.applied.has_watchers = None;
         for _ in 0..APPLY_BATCH {
-            if self.digest_state.is_lost() || self.work >= end {
+            if self.digest_state.is_lost() || self.is_step_over(end) {
                 return false;
             }
             if let Some(session) = self.reads_before_next() {
                 self.answer_ready(shared, &store, session, end, now);
                 continue;
             }
+            if let Some(work) = self.pipeline.first_read().and_then(|read| read.set_watches(shared, &store)) {
+                self.work += work;
+                continue;
+            }
             match self.pipeline.pop_ready(self.applied.limit()) {
                 None => return false,
                 Some(Entry::Txn(pending)) => self.apply(shared, &mut store, pending, end, now),
-                Some(Entry::Read(request)) => self.read(shared, &store, &request, now),
+                Some(Entry::Read(request)) => self.read(shared, &store, request, now),
                 Some(Entry::Refused(request, code)) => self.refuse(&store, &request, code, now),
             }
         }
@@ -151,7 +175,7 @@ impl Node {
     fn apply(&mut self, shared: &Shared, store: &mut Store, mut pending: Pending, end: u64, now: Now) {
         let header = pending.record.header;
         let queued = matches!(pending.source, Source::Queued).then_some(SessionId(header.client_id));
-        let mut queue = queued.and_then(|session| self.dequeue(shared, store, session, &mut pending, now));
+        let queue = queued.and_then(|session| self.dequeue(shared, store, session, &mut pending, now));
         // Whoever begins to watch holds the store for reading: nobody but this thread does meanwhile.
         let has_watchers = *self
             .applied
@@ -168,20 +192,32 @@ impl Node {
             drop(changes);
             return self.forget_pending(pending);
         }
-        let (role, own) = (self.server_role(), pending.origin().is_some());
+        self.work += self.delivery.begin(shared, &changes.all, &mut self.dirty_conns);
+        if shared.audited() {
+            audit::applied(shared, &pending, &applied, &changes.all, acl_before.as_deref());
+        }
+        drop(changes);
+        let unanswered = Unanswered { pending, applied, remembered, queued, queue };
+        if self.delivery.is_unfinished() {
+            // A snapshot may begin before the reply.
+            note_session(store, &unanswered.pending.record);
+            self.applied.unanswered = Some(Box::new(unanswered));
+        } else {
+            self.answer(shared, store, unanswered, end, now);
+        }
+    }
+
+    /// What follows the events of a transaction: its effects on sessions, its reply, and the reads that waited for it.
+    #[inline]
+    fn answer(&mut self, shared: &Shared, store: &mut Store, unanswered: Unanswered, end: u64, now: Now) {
+        let Unanswered { mut pending, applied, remembered, queued, mut queue } = unanswered;
+        let (header, role, own) = (pending.record.header, self.server_role(), pending.origin().is_some());
         if role == ServerRole::Standalone {
             pending.stages.logged = now.mono; // its durability is the commit
         }
         pending.stages.committed = now.mono;
         pending.stages.applied = now.mono;
         let stages = StageTimes { replied: now.mono, ..pending.stages };
-        let woken = self.dirty_conns.len();
-        self.delivery.deliver(shared, &changes.all, &mut self.dirty_conns);
-        self.work += (self.dirty_conns.len() - woken) as u64;
-        if shared.audited() {
-            audit::applied(shared, &pending, &applied, &changes.all, acl_before.as_deref());
-        }
-        drop(changes);
         self.session_effects(store, &pending);
         reply::reply(shared, store, &pending, &applied, now);
         match pending.source {
@@ -190,7 +226,7 @@ impl Node {
                 self.applied.answered += 1;
                 self.touch(&origin.conn);
             }
-            Source::Confirms(Confirmed::Here(request)) => self.read(shared, store, &request, now),
+            Source::Confirms(Confirmed::Here(request)) => self.read(shared, store, request, now),
             Source::Confirms(Confirmed::Link(link)) => {
                 if let RoleState::Leading(leading) = &mut self.role {
                     leading.ask_sync(link);
@@ -263,15 +299,19 @@ impl Node {
     }
 
     /// Answers what needs no transaction; the store shows what was committed before it.
-    pub(super) fn read(&mut self, shared: &Shared, store: &Store, request: &Request, now: Now) {
+    pub(super) fn read(&mut self, shared: &Shared, store: &Store, mut request: Request, now: Now) {
+        assert!(!self.delivery.is_unfinished(), "a read would overtake an event");
         self.applied.round.reads += 1;
         self.applied.has_watchers = None; // it may begin to watch
+        while let Some(work) = request.set_watches(shared, store) {
+            self.work += work;
+        }
         let queued = request.conn.outgoing_len();
         if let Some(op) = request.op
             && request.conn.phase() == Phase::Established
         {
             if op == OpCode::CloseSession {
-                self.close_local(store, request, now);
+                self.close_local(store, &request, now);
             } else {
                 let holder = Holder::Held(&request.identities);
                 let (xid, received) = (request.xid, request.received);
@@ -284,6 +324,7 @@ impl Node {
     }
 
     pub(super) fn refuse(&mut self, store: &Store, request: &Request, code: Code, now: Now) {
+        assert!(!self.delivery.is_unfinished(), "a refusal's zxid would overtake an event");
         let conn = &request.conn;
         let op = request.op.unwrap_or(OpCode::Ping);
         let unknown = request.op.is_none();
@@ -348,18 +389,32 @@ impl Node {
         for conn in &waiting {
             self.finish_flight(conn);
         }
-        let mut conns: Vec<Arc<Conn>> = self.shared.connections();
-        conns.sort_unstable_by_key(|conn| conn.id);
-        for conn in &conns {
-            self.forget_watches(conn);
+        if let Some(unanswered) = self.applied.unanswered.take() {
+            self.forget_pending(unanswered.pending);
+        }
+        let mut conns: Vec<_> = std::mem::take(&mut *self.shared.conns.lock()).into_iter().collect();
+        conns.sort_unstable_by_key(|(id, _)| *id);
+        for (_, conn) in conns {
             if conn.phase() != Phase::Closed {
-                self.drop_conn(conn, why);
+                self.drop_conn(&conn, why);
             }
         }
         self.sessions.conns.clear();
+        self.delivery.end(&self.shared, &mut self.dirty_conns);
+        self.forget_all_watches();
+    }
+
+    /// An empty table goes in, and the old one is freed elsewhere.
+    fn forget_all_watches(&mut self) {
+        let empty = Watches::with_seed(self.shared.config.tree.hash_seed);
+        let watches = std::mem::replace(&mut *self.shared.watches.lock(), empty);
+        self.sweeps = false;
         if mutant::on("watches-go-before-election") {
-            self.shared.watches.lock().sweep(usize::MAX);
+            self.work += watches.count() as u64;
         }
+        // What closed connections have left is in no count.
+        let entries = if watches.is_unswept() { usize::MAX } else { watches.count() };
+        self.shared.discard(entries, watches);
     }
 }
 

@@ -8,7 +8,7 @@ use super::subtree_limits::SubtreeLimits;
 use crate::auth::enforce::Enforcement;
 use crate::auth::{DigestAlgorithm, Providers};
 use crate::config::{Settings, settings};
-use crate::limits::EPHEMERALS_AT_ONCE;
+use crate::limits::{EPHEMERALS_AT_ONCE, EVENTS_AT_ONCE};
 use crate::tree::TreeConfig;
 use crate::types::{ServerId, Zxid};
 use std::time::Duration;
@@ -57,6 +57,8 @@ pub struct ReplicaConfig {
     pub container_never_used_ms: i64,
     /// Ephemerals of a session that one transaction takes away at most.
     pub ephemerals_at_once: usize,
+    /// Notifications that one step queues for one transaction.
+    pub events_at_once: usize,
     /// `leader.ackLoggingFrequency`: every how many proposals an acknowledgement is measured; `None` is never.
     pub ack_every: Option<u32>,
 }
@@ -109,6 +111,7 @@ impl ReplicaConfig {
                 .container_max_never_used_interval_ms
                 .map_or(0, |ms| i64::try_from(ms).unwrap_or(i64::MAX)),
             ephemerals_at_once: EPHEMERALS_AT_ONCE,
+            events_at_once: EVENTS_AT_ONCE,
             ack_every: s.metrics.ack_logging_frequency,
         }
     }

@@ -56,6 +56,13 @@ impl Node {
         if learning.is_waiting(session) {
             return learning.push(session, entry);
         }
+        let sets_watches = matches!(&entry, Waiting::Read(request) if request.watches.is_some());
+        if self.delivery.is_unfinished() || sets_watches {
+            learning.push(session, entry);
+            learning.unfinished.push_back(session);
+            self.applied.behind = true;
+            return;
+        }
         let shared = self.shared.clone();
         let store = shared.store();
         self.answer_waiting(&shared, &store, entry, now);
@@ -168,12 +175,19 @@ impl Node {
         end: u64,
         now: Now,
     ) {
-        while let RoleState::Learning(learning) = &mut self.role
+        let end = if mutant::on("held-reads-at-once") { u64::MAX } else { end };
+        while let is_over = self.is_step_over(end)
+            && let RoleState::Learning(learning) = &mut self.role
             && learning.is_ready(session)
         {
-            if self.work >= end && !mutant::on("held-reads-at-once") {
+            if is_over {
                 self.applied.behind = true;
                 return learning.unfinished.push_back(session);
+            }
+            if let Some(work) = learning.first_read(session).and_then(|read| read.set_watches(shared, store))
+            {
+                self.work += work;
+                continue;
             }
             let Some(entry) = learning.pop(session) else { return };
             self.answer_waiting(shared, store, entry, now);
@@ -183,7 +197,7 @@ impl Node {
     /// Goes on with what earlier steps left. It has a budget of its own: a client that reads without a pause stops no commit.
     pub(super) fn answer_unfinished(&mut self, shared: &Shared, now: Now) {
         let end = self.work + STEP_WORK / 2;
-        while self.work < end
+        while !self.is_step_over(end)
             && let RoleState::Learning(learning) = &mut self.role
             && let Some(session) = learning.unfinished.pop_front()
         {
@@ -200,7 +214,7 @@ impl Node {
 
     fn answer_waiting(&mut self, shared: &Shared, store: &Store, entry: Waiting, now: Now) {
         match entry {
-            Waiting::Read(request) | Waiting::Sync { request, .. } => self.read(shared, store, &request, now),
+            Waiting::Read(request) | Waiting::Sync { request, .. } => self.read(shared, store, request, now),
             Waiting::Refused(request, code) => self.refuse(store, &request, code, now),
             Waiting::Write { origin, .. } => {
                 if let Some(origin) = origin {

@@ -118,7 +118,7 @@ impl Node {
         };
         match refused {
             Some(code) => self.refuse(&store, &request, code, now),
-            None => self.read(&shared, &store, &request, now),
+            None => self.read(&shared, &store, request, now),
         }
     }
 }

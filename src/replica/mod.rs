@@ -56,6 +56,7 @@ mod session_end;
 mod session_ends;
 mod session_queues;
 mod sessions;
+mod set_watches;
 mod shared;
 mod snapshot;
 mod store;

@@ -301,7 +301,7 @@ impl Node {
     /// Requests and transactions of its own that it has and has not worked off.
     pub fn in_process(&self) -> usize {
         let waiting = if let RoleState::Learning(learning) = &self.role { learning.waiting() } else { 0 };
-        self.pipeline.len() + waiting
+        self.pipeline.len() + waiting + usize::from(self.applied.unanswered.is_some())
     }
 
     /// A request is dropped in front of the node, and with it its connection: whoever

@@ -7,6 +7,9 @@
 //! * Transactions stand in zxid order.
 
 use super::conn::Conn;
+use super::set_watches::UnsetWatches;
+use super::shared::Shared;
+use super::store::Store;
 use crate::auth::Identities;
 use crate::error::Code;
 use crate::limits::CHANGES_KEPT;
@@ -32,6 +35,8 @@ pub struct Request {
     pub(super) identities: Identities,
     pub(super) received: Instant,
     pub(super) throttled: bool,
+    /// Of a setWatches: the paths that are not watched yet.
+    pub(super) watches: Option<Box<UnsetWatches>>,
 }
 
 impl Request {
@@ -43,6 +48,13 @@ impl Request {
     /// When its frame was complete.
     pub fn received(&self) -> Instant {
         self.received
+    }
+
+    /// Watches a portion of the paths of a setWatches: units of work, or `None` if it is ready for its answer.
+    #[inline]
+    pub(super) fn set_watches(&mut self, shared: &Shared, store: &Store) -> Option<u64> {
+        let watches = self.watches.as_mut().filter(|watches| !watches.is_empty())?;
+        Some(watches.set_portion(shared, store, &self.conn) as u64)
     }
 
     /// It waited too long in front of the node: to be refused in its place. What keeps a
@@ -150,6 +162,15 @@ impl Pipeline {
             None => false,
             Some(Entry::Txn(p)) => p.record.header.zxid <= committed,
             Some(_) => true,
+        }
+    }
+
+    /// The first entry, if it is a read.
+    #[inline]
+    pub fn first_read(&mut self) -> Option<&mut Request> {
+        match self.entries.front_mut()? {
+            Entry::Read(request) => Some(request),
+            _ => None,
         }
     }
 

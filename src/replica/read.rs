@@ -18,17 +18,15 @@ use crate::auth::rules::{PartOf, SEES_HASHES, part_of, rule};
 use crate::error::Code;
 use crate::jute::records::{write_acls, write_stat};
 use crate::jute::{Reader, Writer};
-use crate::limits::{OUTGOING_HARD, WATCHES_SET_AT_ONCE};
+use crate::limits::OUTGOING_HARD;
 use crate::proto::{
-    AddWatchMode, EventKind, FrameBuilder, MultiOp, OpCode, ReplyHeader, Request, SetWatches, error_reply,
-    event_frame, write_multi_end, write_multi_header, xid,
+    AddWatchMode, FrameBuilder, MultiOp, OpCode, ReplyHeader, Request, error_reply, write_multi_end,
+    write_multi_header, xid,
 };
 use crate::tree::NodeView;
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, Zxid, mutant};
 use crate::watch::WatchKind;
-use std::borrow::Cow;
-use std::sync::atomic::Ordering;
 
 /// Answers into the connection's queue.
 pub(super) fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
@@ -49,11 +47,6 @@ pub(super) fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant
             // A held read was checked in its place in the order: closing came behind it.
             _ if matches!(ask.holder, Holder::Live) && is_closing(ask.conn) => Err(Code::SessionExpired),
             Err(code) => Err(*code),
-            // Where it came in, its watches were set before (`set_watches`).
-            Ok(Request::SetWatches(lists)) if matches!(ask.holder, Holder::Held(_)) => {
-                set_some(shared, store, ask.conn, lists.relative_zxid, &mut each_watch(lists), out);
-                Ok(())
-            }
             Ok(_) => Ok(()),
         };
         let frame = FrameBuilder::reply(out, ReplyHeader { xid: reply_xid, zxid, err: 0 });
@@ -143,6 +136,7 @@ fn body(
         Request::RemoveWatches { path, kind } => {
             found(shared.watches.lock().remove(ask.conn.id, path, *kind))
         }
+        // Its paths are watched already: see `set_watches`.
         Request::Ping | Request::SetWatches(_) => Ok(()),
         _ => Err(Code::MarshallingError),
     }
@@ -310,82 +304,4 @@ fn multi_read(
     }
     write_multi_end(out);
     Ok(())
-}
-
-/// What a reconnected client watched, in the order in which it is looked at.
-#[derive(Clone, Copy)]
-enum Watched {
-    Data,
-    Exist,
-    Child,
-    Persistent,
-    Recursive,
-}
-
-fn each_watch<'l>(lists: &'l SetWatches<'_>) -> impl Iterator<Item = (Watched, &'l str)> {
-    let of = |paths: &'l [Cow<'_, str>], what| paths.iter().map(move |path| (what, &**path));
-    of(&lists.data, Watched::Data)
-        .chain(of(&lists.exist, Watched::Exist))
-        .chain(of(&lists.child, Watched::Child))
-        .chain(of(&lists.persistent, Watched::Persistent))
-        .chain(of(&lists.recursive, Watched::Recursive))
-}
-
-/// Registers what a reconnected client watched, and tells at once what it missed: in portions, between which
-/// transactions are applied. Each path is looked at and watched under one hold of the store.
-pub(super) fn set_watches(shared: &Shared, conn: &Conn, record: &[u8], op: OpCode) {
-    let Ok(Request::SetWatches(lists)) = Request::decode(op, &mut Reader::new(record)) else { return };
-    let mut all = each_watch(&lists).peekable();
-    while all.peek().is_some() && !is_closing(conn) {
-        let store = shared.store();
-        let mut portion = all.by_ref().take(WATCHES_SET_AT_ONCE);
-        let pushed = conn.push(|out| set_some(shared, &store, conn, lists.relative_zxid, &mut portion, out));
-        if pushed.is_none() {
-            return;
-        }
-    }
-}
-
-/// Events of what was missed carry zxid -1 and are not filtered by ACLs (the client knew the path).
-fn set_some(
-    shared: &Shared,
-    store: &Store,
-    conn: &Conn,
-    seen: i64,
-    some: &mut dyn Iterator<Item = (Watched, &str)>,
-    out: &mut Vec<u8>,
-) {
-    let mut watches = shared.watches.lock();
-    for (what, path) in some {
-        let stat = || store.tree.get(path).map(|node| node.stat());
-        let (missed, kind) = match what {
-            Watched::Data => {
-                (changed(stat().map(|s| s.mzxid), seen, EventKind::DataChanged), WatchKind::Data)
-            }
-            Watched::Exist => (stat().map(|_| EventKind::Created), WatchKind::Data),
-            Watched::Child => {
-                (changed(stat().map(|s| s.pzxid), seen, EventKind::ChildrenChanged), WatchKind::Child)
-            }
-            Watched::Persistent => (None, WatchKind::Persistent),
-            Watched::Recursive => (None, WatchKind::Recursive),
-        };
-        match missed {
-            None => watches.add(conn.id, path, kind),
-            Some(_) if mutant::on("set-watches-silent") => {}
-            Some(kind) => {
-                let before = out.len();
-                event_frame(out, Zxid(-1), kind, path);
-                conn.stats.events.fetch_add(1, Ordering::Relaxed);
-                shared.note(&Event::Fired { kind, told: 1, withheld: 0, bytes: out.len() - before });
-            }
-        }
-    }
-}
-
-/// What has happened to a znode whose last change is `at`, since `seen`.
-fn changed(at: Option<i64>, seen: i64, change: EventKind) -> Option<EventKind> {
-    match at {
-        None => Some(EventKind::Deleted),
-        Some(at) => (at > seen).then_some(change),
-    }
 }

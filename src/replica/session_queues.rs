@@ -174,6 +174,14 @@ impl SessionQueues {
         Some(entry)
     }
 
+    /// The first entry of a session, if it is a read.
+    pub fn first_read(&mut self, session: SessionId) -> Option<&mut Request> {
+        match self.queues.get_mut(&session)?.entries.front_mut()? {
+            Waiting::Read(request) => Some(request),
+            _ => None,
+        }
+    }
+
     /// Does the first entry of a session wait for nothing?
     pub fn is_ready(&self, session: SessionId) -> bool {
         let first = self.queues.get(&session).and_then(|queue| queue.entries.front());
@@ -235,13 +243,16 @@ impl SessionQueues {
     /// The sessions that were heard since the last call, in their order.
     pub fn touches<'a>(&mut self, held: impl Iterator<Item = &'a Arc<Conn>>, now: Instant) -> Vec<Touch> {
         let since = std::mem::replace(&mut self.told_ms, now.millis());
-        let mut heard = std::mem::take(&mut self.parting);
-        for session in held.filter_map(|conn| conn.session()) {
-            if !session.is_local() && session.heard_ms() >= since {
-                heard.insert(session.id, i32::try_from(session.timeout_ms()).unwrap_or(i32::MAX));
-            }
-        }
-        heard.into_iter().map(|(session, timeout)| Touch { session, timeout }).collect()
+        let held = held.filter_map(|conn| conn.session()).filter(|s| !s.is_local() && s.heard_ms() >= since);
+        let mut heard: Vec<Touch> = held
+            .map(|s| Touch { session: s.id, timeout: i32::try_from(s.timeout_ms()).unwrap_or(i32::MAX) })
+            .collect();
+        let parting = std::mem::take(&mut self.parting).into_iter();
+        heard.extend(parting.map(|(session, timeout)| Touch { session, timeout }));
+        // Stable: of a session that came back, the time-out of its present connection counts.
+        heard.sort_by_key(|touch| touch.session);
+        heard.dedup_by_key(|touch| touch.session);
+        heard
     }
 
     /// Nobody waits any more: returns whose requests they were, session by session.

@@ -17,7 +17,7 @@ use crate::watch::Watches;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// The part of a node that many threads use at once.
 pub struct Shared {
@@ -25,6 +25,8 @@ pub struct Shared {
     pub(super) store: RwLock<Store>,
     pub(super) conns: Mutex<HashMap<ConnId, Arc<Conn>>>,
     pub(super) watches: Mutex<Watches>,
+    /// The store shows a transaction whose watchers are not all told yet. Set while the store is held for writing.
+    pub(super) delivering: AtomicBool,
     /// A listing of watches by connection is under way. Locked before the watches.
     pub(super) listing: Mutex<()>,
     pub(super) sessions: Mutex<Tracker>,
@@ -57,6 +59,7 @@ impl Shared {
             store: RwLock::new(store),
             conns: Mutex::default(),
             watches: Mutex::new(watches),
+            delivering: AtomicBool::new(false),
             listing: Mutex::default(),
             sessions: Mutex::new(sessions),
             outstanding: AtomicUsize::new(0),
@@ -74,6 +77,13 @@ impl Shared {
     /// The state, for as long as the guard lives: keep it short, applying waits for it.
     pub fn store(&self) -> RwLockReadGuard<'_, Store> {
         self.store.read()
+    }
+
+    /// The state, if a client may see it now. Otherwise its request has to wait in the core for the events of the last change.
+    #[inline]
+    pub(super) fn store_for_clients(&self) -> Option<RwLockReadGuard<'_, Store>> {
+        let store = self.store.read();
+        (!self.delivering.load(Ordering::Acquire)).then_some(store)
     }
 
     /// The state for a change that is no transaction (beginning and ending a snapshot).

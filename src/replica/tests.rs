@@ -3,6 +3,7 @@
 mod bounds;
 mod crowds;
 mod ensemble;
+mod events;
 mod learner;
 mod listing;
 mod local;

@@ -5,7 +5,9 @@
 //! * A connection is told only if its identities may read what the event is about, by the
 //!   ACL that the change names; a one-shot watch is used up all the same.
 //! * One event per connection and change: a deleted znode tells data and child watchers once.
-//! * A notification is encoded once, whoever gets it.
+//! * A notification is encoded once a step, whoever gets it.
+//! * One step queues a bounded number of notifications. While some of a transaction are left, the node answers no
+//!   request and applies nothing: no client sees the change, or its zxid, before its event, and no watch is added.
 
 use super::ask::world_allows;
 use super::conn::Conn;
@@ -22,55 +24,131 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Scratch space of deliveries, kept by the core.
+/// Notifications that cost a unit of work. The first one for a connection costs one more, for its wake-up.
+const EVENTS_A_UNIT: usize = 16;
+
+/// Notifications that a connection collects over several steps before it is woken: they share a write to its socket.
+const EVENTS_A_WRITE: usize = 64;
+
+/// The notifications of the last applied transaction.
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
+    /// Changes that are left for later steps.
+    rest: Vec<Change<'static>>,
+    /// Watchers of the change whose turn it is.
     hits: Vec<ConnId>,
+    /// How many of them had their turn.
+    served: usize,
+    /// Of those: who was told, and who may not read the znode.
+    told: usize,
+    withheld: usize,
     frame: Vec<u8>,
+    /// Connections that are not woken yet, and the notifications that they have got together.
+    to_wake: Vec<Arc<Conn>>,
+    unsent: usize,
 }
 
 impl Delivery {
-    /// Tells everybody who watches, while the store is held; `dirty_conns` collects whom to wake.
-    pub fn deliver(&mut self, shared: &Shared, changes: &[Change<'_>], dirty_conns: &mut Vec<Arc<Conn>>) {
-        if mutant::on("event-lost") {
-            return;
+    /// Tells those who watch, while the store is held for writing; `dirty_conns` collects whom to wake. Returns units of work.
+    #[inline]
+    pub fn begin(
+        &mut self,
+        shared: &Shared,
+        changes: &[Change<'_>],
+        dirty_conns: &mut Vec<Arc<Conn>>,
+    ) -> u64 {
+        if changes.is_empty() || mutant::on("event-lost") {
+            return 0;
         }
-        for change in changes {
-            self.hits.clear();
-            {
-                let mut watches = shared.watches.lock();
-                if watches.is_empty() {
-                    return;
-                }
-                watches.trigger(change.kind, &change.path, &mut |conn| self.hits.push(conn));
-            }
-            if !self.hits.is_empty() {
-                self.tell(shared, change, dirty_conns);
-            }
+        let (finished, work) = self.step(shared, changes);
+        if finished == changes.len() {
+            dirty_conns.append(&mut self.to_wake);
+        } else {
+            self.unsent = shared.config.events_at_once;
+            self.rest.extend(changes[finished..].iter().map(Change::to_static));
+            shared.delivering.store(true, Ordering::Release);
         }
+        work
     }
 
-    fn tell(&mut self, shared: &Shared, change: &Change<'_>, dirty_conns: &mut Vec<Arc<Conn>>) {
+    /// Tells the next portion of those who are left, while the store is held for writing. Returns units of work.
+    pub fn resume(&mut self, shared: &Shared, dirty_conns: &mut Vec<Arc<Conn>>) -> u64 {
+        let mut rest = std::mem::take(&mut self.rest);
+        let (finished, work) = self.step(shared, &rest);
+        if finished == rest.len() {
+            self.end(shared, dirty_conns);
+        } else {
+            rest.drain(..finished);
+            self.rest = rest;
+            self.unsent += shared.config.events_at_once;
+            if self.unsent >= self.to_wake.len() * EVENTS_A_WRITE {
+                self.unsent = 0;
+                dirty_conns.append(&mut self.to_wake);
+            }
+        }
+        work
+    }
+
+    /// Requests may be answered again: everybody is told, or has lost its connection.
+    pub fn end(&mut self, shared: &Shared, dirty_conns: &mut Vec<Arc<Conn>>) {
+        dirty_conns.append(&mut self.to_wake);
+        *self = Delivery::default();
+        shared.delivering.store(false, Ordering::Release);
+    }
+
+    /// Are notifications left for later steps?
+    #[inline]
+    pub fn is_unfinished(&self) -> bool {
+        !self.rest.is_empty()
+    }
+
+    /// Queues a portion of notifications: how many changes are finished then, and units of work.
+    fn step(&mut self, shared: &Shared, changes: &[Change<'_>]) -> (usize, u64) {
+        let limit = if mutant::on("events-at-once") { usize::MAX } else { shared.config.events_at_once };
+        let (mut finished, mut queued, woken) = (0, 0, self.to_wake.len());
+        for change in changes {
+            if self.served == self.hits.len() {
+                self.hits.clear();
+                (self.served, self.told, self.withheld) = (0, 0, 0);
+                shared.watches.lock().trigger(change.kind, &change.path, &mut |conn| self.hits.push(conn));
+            }
+            let portion = (self.hits.len() - self.served).min(limit - queued);
+            if portion > 0 {
+                self.tell(shared, change, portion);
+                queued += portion;
+            }
+            if self.served < self.hits.len() {
+                break;
+            }
+            finished += 1;
+        }
+        (finished, (self.to_wake.len() - woken + queued / EVENTS_A_UNIT) as u64)
+    }
+
+    /// Tells the next `portion` watchers of a change.
+    fn tell(&mut self, shared: &Shared, change: &Change<'_>, portion: usize) {
         self.frame.clear();
         event_frame(&mut self.frame, change.zxid, change.kind, &change.path);
         let conns = shared.conns.lock();
         let open = world_allows(&change.acl, event_bits(change.kind));
-        let (mut told, mut withheld) = (0, 0);
-        for id in &self.hits {
+        for id in &self.hits[self.served..][..portion] {
             let Some(conn) = conns.get(id) else { continue };
             if !open && !may_hear(shared, conn, change) && !mutant::on("event-unfiltered") {
-                withheld += 1;
+                self.withheld += 1;
                 continue;
             }
-            told += 1;
+            self.told += 1;
             conn.push(|out| out.extend_from_slice(&self.frame));
             conn.stats.events.fetch_add(1, Ordering::Relaxed);
             if conn.mark_touched() {
-                dirty_conns.push(conn.clone());
+                self.to_wake.push(conn.clone());
             }
         }
-        let bytes = told * self.frame.len();
-        shared.note(&Event::Fired { kind: change.kind, told, withheld, bytes });
+        self.served += portion;
+        if self.served == self.hits.len() {
+            let (told, withheld) = (self.told, self.withheld);
+            shared.note(&Event::Fired { kind: change.kind, told, withheld, bytes: told * self.frame.len() });
+        }
     }
 }
 

@@ -54,6 +54,14 @@ pub struct Change<'t> {
     pub zxid: Zxid,
 }
 
+impl Change<'_> {
+    /// A copy that outlives the transaction.
+    pub fn to_static(&self) -> Change<'static> {
+        let path = Cow::Owned(self.path.to_string());
+        Change { kind: self.kind, path, acl: self.acl.clone(), zxid: self.zxid }
+    }
+}
+
 /// Changes in the order in which watches fire.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Changes<'t> {

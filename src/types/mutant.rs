@@ -111,6 +111,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("descendants-counted-anew", "getAllChildrenNumber goes through all children"),
     ("log-searched-from-start", "a learner's place is found by reading the whole log segment"),
     ("held-reads-at-once", "a follower answers all reads behind a write in one step"),
+    ("events-at-once", "all notifications of a transaction are queued in one step"),
     ("digest-misloaded", "a snapshot is read with a wrong digest"),
 ];
 

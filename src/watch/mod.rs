@@ -20,7 +20,7 @@ mod tests;
 
 pub use listing::{Listed, Listing};
 
-use crate::limits::WATCHES_SWEPT_PER_CHANGE;
+use crate::limits::{WATCHES_SWEPT_PER_ADD, WATCHES_SWEPT_PER_REMOVAL};
 use crate::proto::{EventKind, WatcherType};
 use crate::types::ConnId;
 use foldhash::fast::FixedState;
@@ -80,7 +80,7 @@ pub struct Watches {
     dead: Vec<u32>,
     state: FixedState,
     round: u64,
-    /// Watches of dead connections that every change takes out.
+    /// Watches of dead connections that every removal takes out.
     pace: usize,
     /// See [`Watches::take_swept`].
     swept: u64,
@@ -108,14 +108,14 @@ impl Watches {
             dead: Vec::new(),
             state: FixedState::with_seed(seed),
             round: 0,
-            pace: WATCHES_SWEPT_PER_CHANGE,
+            pace: WATCHES_SWEPT_PER_REMOVAL,
             swept: 0,
         }
     }
 
     /// Registers a watch; the same one twice is one.
     pub fn add(&mut self, conn: ConnId, path: &str, kind: WatchKind) {
-        self.sweep(self.pace);
+        self.sweep(self.pace.min(WATCHES_SWEPT_PER_ADD));
         let watcher = self.watcher(conn);
         let (data, child) = match kind {
             WatchKind::Data => (mode::STANDARD, 0),
@@ -195,7 +195,6 @@ impl Watches {
     /// Tells every connection that watches for this change, once, in a fixed order, and
     /// consumes its one-shot watches. A deletion consults both tables.
     pub fn trigger(&mut self, kind: EventKind, path: &str, hit: &mut dyn FnMut(ConnId)) {
-        self.sweep(self.pace);
         if self.is_empty() {
             return;
         }

@@ -315,13 +315,13 @@ fn a_large_connection_ends_at_once_and_its_memory_comes_back_in_portions() {
 }
 
 #[test]
-fn changes_alone_take_a_large_connection_apart() {
+fn as_many_new_watches_take_a_large_connection_apart() {
     let mut w = after_a_large_connection(1000, 8);
-    for i in 0..260 {
+    for i in 0..1000 {
         w.add(ConnId(2), &format!("/m{i}"), WatchKind::Persistent);
     }
     assert!(w.dead.is_empty());
-    assert_eq!(w.count(), 520);
+    assert_eq!(w.count(), 2000);
 }
 
 #[test]

@@ -19,6 +19,12 @@ pub fn large_session(plan: &mut Plan) {
     (plan.shape.crowd, plan.shape.large_session) = (2, true);
 }
 
+/// One transaction has 150,000 notifications.
+pub fn fan_out(plan: &mut Plan) {
+    crowds(plan);
+    (plan.shape.crowd, plan.shape.fan_out) = (300, true);
+}
+
 /// A follower's client fills every table, and that member misses the end of the long log afterwards.
 pub fn large_tables(plan: &mut Plan) {
     crowds(plan);
@@ -57,6 +63,12 @@ fn a_session_with_many_ephemerals_ends_in_portions() {
         let summary = summary_of(seed, large_session);
         assert!(summary.leaders == 1 && summary.expired > seed, "{summary:?}");
     }
+}
+
+#[test]
+fn the_notifications_of_one_transaction_are_queued_in_bounded_steps() {
+    let summary = summary_of(0, fan_out);
+    assert!(summary.leaders == 1 && summary.longest_wait_ms < 1000, "{summary:?}");
 }
 
 #[test]

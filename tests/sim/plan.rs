@@ -57,6 +57,10 @@ pub struct Shape {
     pub large_session: bool,
     /// Does its first session make more children, containers, ACLs, watches and log than one step may go through?
     pub large_tables: bool,
+    /// Do all its sessions watch a parent that gets hundreds of children by one transaction?
+    pub fan_out: bool,
+    /// Is each notification a step of its own, as thousands of them are in production?
+    pub single_events: bool,
 }
 
 impl Shape {
@@ -94,6 +98,8 @@ impl Shape {
             crowd: if seed % 25 == 24 { 300 } else { 0 },
             large_session: false,
             large_tables: false,
+            fan_out: false,
+            single_events: seed % 9 == 5,
         }
         .with_modes(&mut rng)
     }

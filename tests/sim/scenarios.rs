@@ -6,7 +6,7 @@
 //! * A scenario is found by its seed, or else by one below [`SEEDS`], by one of the invariants it names.
 //! * Every defect stands in `types::mutant::ALL`.
 
-use crate::crowds::{crowds, large_session, large_tables, large_tables_and_a_lost_leader};
+use crate::crowds::{crowds, fan_out, large_session, large_tables, large_tables_and_a_lost_leader};
 use crate::heap::{MS, SECOND};
 use crate::plan::Plan;
 use crate::sites::two_sites;
@@ -348,6 +348,8 @@ pub const ALL: &[Scenario] = &[
     .shaped(large_tables),
     row("a follower answers all reads behind a write in one step", "held-reads-at-once", &["I15"], 0)
         .shaped(large_tables),
+    row("all notifications of a transaction are queued in one step", "events-at-once", &["I15"], 0)
+        .shaped(fan_out),
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
     row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 11)
         .shaped(two_sites),

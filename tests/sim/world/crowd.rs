@@ -9,7 +9,7 @@ use super::World;
 use crate::heap::{SECOND, Time};
 use crate::world::Event;
 use oxkeeper::jute::Writer;
-use oxkeeper::proto::{ConnectRequest, CreateKind, MultiOp, OpCode, Request};
+use oxkeeper::proto::{AddWatchMode, ConnectRequest, CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::replica::member::MemberInput;
 use oxkeeper::replica::{Accepted, Conn, Input, Wake, accept, prepare};
 use oxkeeper::types::{Acl, ConnId, Id};
@@ -108,6 +108,19 @@ impl World {
             }
         }
         self.crowd_fills_tables();
+        self.crowd_fans_out();
+    }
+
+    fn crowd_fans_out(&mut self) {
+        let Some(first) = self.crowd.conns.first().cloned().filter(|_| self.plan.shape.fan_out) else {
+            return;
+        };
+        self.crowd_sends(&first, &containers(2, ["/fan".to_owned()]));
+        let watch = Request::AddWatch { path: "/fan".into(), mode: AddWatchMode::Persistent };
+        for conn in self.crowd.conns.clone() {
+            self.crowd_sends(&conn, &frame(3, OpCode::AddWatch, &watch));
+        }
+        self.crowd_sends(&first, &creates(4, "/fan/child", EPHEMERALS_OF_FIRST));
     }
 
     fn owner_of_tables(&self) -> Option<Arc<Conn>> {

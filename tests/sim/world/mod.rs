@@ -193,6 +193,9 @@ impl World {
         (replica.local_sessions, replica.local_sessions_upgrade) = (plan.shape.local, plan.shape.local);
         (replica.read_only_mode, replica.linearizable_sync) = (plan.shape.read_only, plan.shape.linear);
         replica.epoch_end = plan.shape.epoch_end.unwrap_or(Zxid::EPOCH_END);
+        if plan.shape.single_events {
+            replica.events_at_once = 1;
+        }
         if plan.shape.large_tables {
             replica.container_interval = std::time::Duration::from_secs(10);
         }
