@@ -20,6 +20,8 @@ pub mod op {
     pub const CREATE_TTL: i32 = 21;
     /// `getAllChildrenNumber`.
     pub const ALL_CHILDREN_NUMBER: i32 = 104;
+    /// `getEphemerals`.
+    pub const EPHEMERALS: i32 = 103;
     /// `delete`
     pub const DELETE: i32 = 2;
     /// `exists`

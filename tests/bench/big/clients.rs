@@ -1,16 +1,14 @@
-//! Events of many sessions, ephemerals, listings and watches.
+//! Events of many sessions, ephemerals and listings.
 
 use std::io;
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use super::crowd;
 use super::probe::figure;
-use super::scene::{LIMIT, Outcome, Scene, State, taken};
+use super::scene::{EPHEMERAL, LIMIT, Outcome, Scene, State, taken};
 use crate::session::{SESSION_MS, Session};
 use crate::wire::{self, op};
-
-const EPHEMERAL: i32 = 1;
 
 /// Their connections close a thousand at a time, so open files set no limit; their time-outs all end at one moment.
 pub fn open_owners(scene: &mut Scene<'_>) -> io::Result<State> {
@@ -82,74 +80,6 @@ pub fn list(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
         readers.into_iter().map(read).sum()
     })?;
     Ok(Outcome { notes: vec![format!("{} MB listed", bytes >> 20)] })
-}
-
-/// What the watchers hold, and what their watches cost.
-struct Watchers {
-    sessions: Vec<Session>,
-    bytes_each: f64,
-}
-
-pub fn watch(scene: &mut Scene<'_>) -> io::Result<State> {
-    let paths = scene.children("/watched", 100_000)?;
-    let leader = scene.trio.leader()?;
-    let mut followers: Vec<SocketAddr> = scene.trio.addresses()?;
-    followers.remove(leader);
-    let before = scene.memory()?;
-    let frames: Vec<Vec<u8>> = paths.chunks(10_000).map(wire::set_watches).collect();
-    let arm = |_: usize, session: &mut Session| {
-        frames.iter().try_for_each(|frame| session.expect(frame, &[]).map(drop))
-    };
-    let sessions = crowd::open(&followers, 30, SESSION_MS, &arm)?;
-    let watches = (sessions.len() * paths.len()) as f64;
-    let bytes_each = scene.memory()?.saturating_sub(before) as f64 / watches;
-    Ok(Box::new(Watchers { sessions, bytes_each }))
-}
-
-pub fn watchers_go(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    let watchers: Watchers = taken(state)?;
-    drop(watchers.sessions);
-    crowd::until(LIMIT, || {
-        let counts = scene.trio.addresses()?.into_iter().map(|member| figure(member, "zk_watch_count"));
-        Ok(counts.into_iter().all(|count| count.is_ok_and(|count| count == 0.0)))
-    })?;
-    Ok(Outcome { notes: vec![format!("{:.0} bytes a watch", watchers.bytes_each)] })
-}
-
-pub fn leader_dies(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    let watchers: Watchers = taken(state)?;
-    let leader = scene.trio.leader()?;
-    scene.trio.kill(leader)?;
-    scene.trio.leader()?;
-    std::thread::sleep(Duration::from_secs(5));
-    drop(watchers.sessions);
-    Ok(Outcome::default())
-}
-
-const ONE_PATH: &str = "/one-path";
-
-pub fn watch_one_path(scene: &mut Scene<'_>) -> io::Result<State> {
-    scene.create(ONE_PATH)?;
-    let arm = |_: usize, session: &mut Session| {
-        session.expect(&wire::add_persistent_watch(ONE_PATH), &[]).map(drop)
-    };
-    Ok(Box::new(crowd::open(
-        &scene.trio.addresses()?,
-        scene.count(10_000).min(crowd::most()),
-        SESSION_MS,
-        &arm,
-    )?))
-}
-
-pub fn one_path_changes(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    let watchers: Vec<Session> = taken(state)?;
-    let mut writer = Session::open(scene.trio.follower()?)?;
-    for _ in 0..20 {
-        writer.expect(&wire::set(ONE_PATH, b"changed"), &[])?;
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    writer.close()?;
-    Ok(Outcome { notes: vec![format!("{} sessions", watchers.len())] })
 }
 
 /// Sessions beyond the limit of open files stay without a connection.

@@ -15,8 +15,10 @@ mod crowd;
 mod events;
 mod log;
 mod probe;
+mod requests;
 mod scene;
 mod tree;
+mod watches;
 
 use std::io;
 use std::path::PathBuf;
@@ -84,10 +86,12 @@ pub fn run(args: &[&str], oxkeeper: PathBuf, dir: PathBuf) -> io::Result<()> {
 fn measure(programs: &Programs, kind: Kind, event: &Event, times: f64) -> io::Result<()> {
     let znodes = (event.znodes as f64 * times) as u64;
     let seed = (znodes > 0).then(|| crate::tree::write_seed(&programs.base, znodes)).transpose()?;
-    let trio = Trio::start_with(programs, kind, seed.as_deref(), event.config);
+    let launched = Instant::now();
+    let trio = Trio::start_with(programs, kind, seed.as_deref(), event.config, event.servers);
+    let start = launched.elapsed();
     seed.map_or(Ok(()), std::fs::remove_file)?;
     let mut trio = trio?;
-    let mut scene = Scene { trio: &mut trio, times };
+    let mut scene = Scene { trio: &mut trio, times, start };
     let state = (event.prepare)(&mut scene)?;
     let leader = scene.trio.leader()?;
     let mut addresses = scene.trio.addresses()?;

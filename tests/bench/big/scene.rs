@@ -13,6 +13,7 @@ use crate::wire;
 /// How long any event may take.
 pub const LIMIT: Duration = Duration::from_secs(900);
 pub const NODE_EXISTS: i32 = -110;
+pub const EPHEMERAL: i32 = 1;
 
 /// What an event has prepared.
 pub type State = Box<dyn Any>;
@@ -34,6 +35,8 @@ pub struct Scene<'a> {
     pub trio: &'a mut Trio,
     /// How many times the usual size.
     pub times: f64,
+    /// How long it took until all members served.
+    pub start: Duration,
 }
 
 impl Scene<'_> {

@@ -4,8 +4,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use super::crowd;
 use super::probe::{figure, word};
-use super::scene::{Outcome, Scene, State, taken};
+use super::scene::{LIMIT, Outcome, Scene, State, taken};
 use crate::scrape;
 use crate::session::{Session, bulk};
 use crate::wire::{self, Out, op};
@@ -51,6 +52,59 @@ pub fn create_ttl_nodes(scene: &mut Scene<'_>) -> io::Result<State> {
 pub fn wait_for_scans(_: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     std::thread::sleep(LOOP);
     Ok(Outcome::default())
+}
+
+/// Their lives end at the same moment, however long it takes to create them.
+pub fn create_short_lived(scene: &mut Scene<'_>) -> io::Result<State> {
+    let end =
+        Instant::now() + Duration::from_secs(2) + Duration::from_micros(10) * scene.count(300_000) as u32;
+    create_all(scene, 300_000, op::CREATE_TTL, |out, _| {
+        let left = end.saturating_duration_since(Instant::now()).as_millis().max(1);
+        out.open_acl().int(PERSISTENT_WITH_TTL).long(left as i64);
+    })?;
+    Ok(Box::new(()))
+}
+
+pub fn wait_for_expiry(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
+    let leader = scene.leader()?;
+    crowd::until(LIMIT, || Ok(figure(leader, "zk_znode_count")? < 100.0))?;
+    Ok(Outcome::default())
+}
+
+/// How many snapshots the leader has finished (`count`), or the milliseconds of all of them (`sum`).
+fn snapshots(scene: &Scene<'_>, what: &str) -> io::Result<f64> {
+    let leader = scene.leader()?;
+    // With a port for Prometheus, `mntr` has no summaries.
+    let Some(port) = scene.trio.metrics().get(scene.trio.leader()?).copied() else {
+        return figure(leader, &format!("zk_{}_snapshottime", what.replace("count", "cnt")));
+    };
+    let page = scrape::page(SocketAddr::new(leader.ip(), port), "identity")?;
+    let (page, name) = (String::from_utf8_lossy(&page), format!("snapshottime_{what} "));
+    let value = page.lines().find_map(|line| line.strip_prefix(&name)?.trim().parse().ok());
+    value.ok_or_else(|| io::Error::other(format!("the metrics do not say {name}")))
+}
+
+pub fn snapshot(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
+    let each = scene.memory()? as f64 / figure(scene.leader()?, "zk_znode_count")?;
+    let (count, millis) = (snapshots(scene, "count")?, snapshots(scene, "sum")?);
+    crowd::until(LIMIT, || Ok(snapshots(scene, "count")? > count))?;
+    let (start, snapshot) = (scene.start.as_secs_f64(), (snapshots(scene, "sum")? - millis) / 1e3);
+    Ok(Outcome {
+        notes: vec![format!("start {start:.1} s, snapshot {snapshot:.1} s; {each:.0} bytes a znode")],
+    })
+}
+
+pub fn list_wide(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
+    let leader = scene.leader()?;
+    let (before, mut session, mut bytes) = (snapshots(scene, "count")?, Session::open(leader)?, 0);
+    // The first snapshot may have begun before.
+    crowd::until(LIMIT, || {
+        bytes += crowd::read_through(&mut session, &wire::read(op::CHILDREN, "/wide", false))?;
+        // Small writes make the next snapshot due.
+        bulk(leader, (0..2000).map(|_| wire::set("/wide", b"")), &[])?;
+        Ok(snapshots(scene, "count")? > before + 1.0)
+    })?;
+    Ok(Outcome { notes: vec![format!("{} MB listed", bytes >> 20)] })
 }
 
 pub fn create_acls(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {

@@ -42,15 +42,16 @@ pub struct Trio {
 impl Trio {
     /// Starts three servers of `kind`, on the snapshot `seed` if there is one, and waits until all serve.
     pub fn start(programs: &Programs, kind: Kind, seed: Option<&Path>) -> io::Result<Trio> {
-        Trio::start_with(programs, kind, seed, "")
+        Trio::start_with(programs, kind, seed, "", 3)
     }
 
-    /// As [`Trio::start`], with more lines for `zoo.cfg`.
+    /// As [`Trio::start`], with more lines for `zoo.cfg`. A single server is a standalone one.
     pub fn start_with(
         programs: &Programs,
         kind: Kind,
         seed: Option<&Path>,
         config: &str,
+        servers: usize,
     ) -> io::Result<Trio> {
         let dir = programs.base.join(format!("trio-{}-{}", kind.name(), std::process::id()));
         if dir.exists() {
@@ -58,17 +59,17 @@ impl Trio {
         }
         let mut trio = Trio { programs: programs.clone(), kind, dir, members: Vec::new() };
         let mut lines = config.to_owned();
-        for n in 1..=3 {
+        for n in (1..=servers).filter(|_| servers > 1) {
             let (quorum, election) = (ports::free(), ports::free());
             lines += &format!("server.{n}=127.0.0.1:{quorum}:{election}\n");
         }
-        for n in 1..=3 {
+        for n in 1..=servers {
             trio.prepare(n, &lines, seed)?;
         }
-        for n in 0..3 {
+        for n in 0..servers {
             trio.launch(n)?;
         }
-        for n in 0..3 {
+        for n in 0..servers {
             trio.wait(n)?;
         }
         Ok(trio)
@@ -153,7 +154,8 @@ impl Trio {
     pub fn leader(&self) -> io::Result<usize> {
         let begun = Instant::now();
         loop {
-            let leads = |m: &Member| mode(m.address).is_some_and(|mode| mode == "leader");
+            let leads =
+                |m: &Member| mode(m.address).is_some_and(|mode| mode == "leader" || mode == "standalone");
             if let Some(n) = self.members.iter().position(leads) {
                 return Ok(n);
             }

@@ -1,0 +1,71 @@
+//! Events of long requests, and of many requests at once.
+
+use std::io::{self, Write};
+
+use super::crowd;
+use super::scene::{EPHEMERAL, Outcome, Scene, State};
+use crate::session::{SESSION_MS, Session};
+use crate::wire::{self, op};
+
+/// Waits for so many replies, and fails on an error among them.
+fn await_replies(session: &mut Session, mut count: usize) -> io::Result<()> {
+    while count > 0 {
+        match session.replies.next() {
+            None => _ = session.replies.fill(&mut session.stream)?,
+            Some(reply) if reply.xid == wire::XID_EVENT => {}
+            Some(reply) if reply.err == 0 => count -= 1,
+            Some(reply) => {
+                return Err(io::Error::other(format!("a request failed with error {}", reply.err)));
+            }
+        }
+    }
+    Ok(())
+}
+
+pub fn set_watches_behind_writes(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
+    scene.create("/written")?;
+    // Short, so that they fit into one request.
+    let paths: Vec<String> = (0..100_000).map(|n| format!("/{n}")).collect();
+    let set_watches = wire::request(0, op::SET_WATCHES, |out| {
+        out.long(i64::MAX).int(0).int(paths.len() as i32);
+        paths.iter().for_each(|path| _ = out.buf(path.as_bytes()));
+        out.int(0);
+    });
+    // Many writes, so that the last one is still under way when the long request has arrived.
+    let frames = [wire::set("/written", &[b'w'; 10_000]).repeat(100), set_watches].concat();
+    for address in scene.trio.addresses()?.into_iter().cycle().take(scene.count(6)) {
+        let mut session = Session::open(address)?;
+        session.stream.write_all(&frames)?;
+        await_replies(&mut session, 101)?;
+        session.close()?;
+    }
+    Ok(Outcome::default())
+}
+
+pub fn pipeline(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
+    let addresses = scene.trio.addresses()?;
+    Session::open(scene.leader()?)?.expect(&wire::create("/read", &[b'r'; 100_000]), &[])?;
+    let gets = wire::read(op::GET, "/read", false).repeat(100);
+    let slow = crowd::open(&addresses, 100, SESSION_MS, &|_, session| session.stream.write_all(&gets))?;
+    scene.create("/written")?;
+    let mut writers = crowd::open(&addresses, 500, SESSION_MS, &|_, _| Ok(()))?;
+    let (depth, rounds) = (100, scene.count(5));
+    let sets = wire::set("/written", &[b'w'; 100]).repeat(depth);
+    for _ in 0..rounds {
+        writers.iter_mut().try_for_each(|writer| writer.stream.write_all(&sets))?;
+        writers.iter_mut().try_for_each(|writer| await_replies(writer, depth))?;
+    }
+    drop(slow);
+    Ok(Outcome { notes: vec![format!("{} writes", writers.len() * depth * rounds)] })
+}
+
+pub fn ask_for_most(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
+    let mut session = Session::open(scene.leader()?)?;
+    let paths: Vec<String> = (0..scene.count(100_000)).map(|n| format!("/{n}")).collect();
+    for paths in paths.chunks(18_000) {
+        session.expect(&wire::multi_create(paths, b"", EPHEMERAL), &[])?;
+    }
+    let bytes =
+        crowd::read_through(&mut session, &wire::request(0, op::EPHEMERALS, |out| _ = out.buf(b"/")))?;
+    Ok(Outcome { notes: vec![format!("{} kB of paths", bytes / 1000)] })
+}
