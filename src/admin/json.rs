@@ -20,9 +20,7 @@ pub enum Json {
     Int(i64),
     /// A number with a fraction, as Java prints a double.
     Double(f64),
-    /// A text.
     Text(String),
-    /// A list.
     List(Vec<Json>),
     /// Fields in order.
     Object(Fields),

@@ -116,7 +116,6 @@ pub struct QuorumConf {
 pub struct DirSizes {
     /// Snapshots.
     pub data: u64,
-    /// Logs.
     pub log: u64,
 }
 
@@ -244,9 +243,7 @@ pub struct MonitorStatus {
 /// An element of a list by session or by path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Item<'a> {
-    /// A session.
     Session(SessionId),
-    /// A path.
     Path(&'a str),
 }
 

@@ -36,7 +36,6 @@ struct State {
     closed: bool,
 }
 
-/// The queue.
 pub struct Queue {
     state: Mutex<State>,
     filled: Condvar,

@@ -19,7 +19,6 @@ macro_rules! commands {
     ($($command:ident $name:literal,)*) => {
         /// A command, by its first name in ZooKeeper 3.9.5.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        #[allow(missing_docs)]
         pub enum AdminCommand {
             $($command,)*
         }
@@ -71,7 +70,6 @@ commands! {
 }
 
 impl AdminCommand {
-    /// Its rule.
     pub const fn rule(self) -> AdminRule {
         use AdminCommand::*;
         match self {

@@ -83,7 +83,6 @@ pub const SEES_HASHES: i32 = perms::ADMIN;
 pub enum PartOf {
     /// A multi: all or nothing.
     Multi,
-    /// A multiRead.
     MultiRead,
     /// None: it stands alone.
     Nothing,

@@ -23,7 +23,6 @@ use std::ops::ControlFlow;
 /// Where a state begins and ends.
 #[derive(Clone, Debug)]
 pub struct Base {
-    /// The snapshot.
     pub snapshot: SnapshotFile,
     /// The segments behind it, oldest first.
     pub logs: Vec<LogFile>,

@@ -16,20 +16,16 @@ use std::collections::VecDeque;
 /// What is asked of each znode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Ask {
-    /// Its data.
     pub data: bool,
 }
 
 /// A znode of the ensemble.
 #[derive(Clone, Debug)]
 pub struct Znode {
-    /// Its path.
     pub path: String,
     /// Its data, if it was asked for.
     pub data: Option<Bytes>,
-    /// Its ACL.
     pub acl: Vec<Acl>,
-    /// Its stat.
     pub stat: Stat,
     children: Vec<String>,
 }

@@ -18,7 +18,6 @@ pub const NEEDS_LOGIN: &str = "the server serves nobody without a login: give --
 pub enum ClientError {
     /// The server answered with an error code.
     Refused {
-        /// Its code.
         code: Code,
         /// The znode that was asked for, as the caller named it; empty if there is none.
         path: String,
@@ -27,7 +26,6 @@ pub enum ClientError {
     Multi {
         /// Position of the operation that failed, from 0.
         index: usize,
-        /// Its code.
         code: Code,
         /// Its znode.
         path: String,
@@ -44,7 +42,6 @@ pub enum ClientError {
     Closed,
     /// The path is no znode path.
     Path {
-        /// The path.
         path: String,
         /// What is wrong with it.
         problem: PathError,

@@ -8,7 +8,6 @@ use std::fmt;
 
 /// State of the session when an event arose (`Watcher.Event.KeeperState`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-#[allow(missing_docs)]
 pub enum KeeperState {
     Disconnected,
     SyncConnected,
@@ -21,7 +20,6 @@ pub enum KeeperState {
 
 /// What happened (`Watcher.Event.EventType`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, PartialOrd, Ord)]
-#[allow(missing_docs)]
 pub enum EventType {
     /// The state of the session changed.
     None,

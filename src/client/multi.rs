@@ -18,11 +18,8 @@ use bytes::Bytes;
 pub enum Op {
     /// Create a znode.
     Create {
-        /// Its path.
         path: String,
-        /// Its data.
         data: Option<Bytes>,
-        /// Its ACL.
         acl: Vec<Acl>,
         /// Its kind.
         how: CreateAs,

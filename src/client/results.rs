@@ -14,9 +14,7 @@ pub enum OpResult {
     Created(String),
     /// Created, with its stat (containers and TTL nodes).
     Created2(String, Stat),
-    /// Deleted.
     Deleted,
-    /// Set.
     Set(Stat),
     /// The version is right.
     Checked,

@@ -36,7 +36,6 @@ pub enum Command {
     },
     /// Present an identity now and on every later connection.
     Auth {
-        /// Scheme.
         scheme: String,
         /// Proof.
         auth: Zeroizing<Vec<u8>>,
@@ -67,7 +66,6 @@ pub enum SessionState {
         timeout: Duration,
         /// Is the server read-only?
         read_only: bool,
-        /// The server.
         server: HostPort,
     },
     /// Over, and why.
@@ -76,7 +74,6 @@ pub enum SessionState {
 
 /// An identity, and who still waits to hear how it was taken. Not for printing.
 pub struct Identity {
-    /// Scheme.
     pub scheme: String,
     /// Proof.
     pub auth: Zeroizing<Vec<u8>>,

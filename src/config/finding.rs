@@ -134,7 +134,6 @@ impl Findings {
         self.0.iter().any(|f| f.severity == Severity::Error)
     }
 
-    /// The errors.
     pub fn errors(&self) -> impl Iterator<Item = &Finding> {
         self.0.iter().filter(|f| f.severity == Severity::Error)
     }

@@ -13,7 +13,6 @@ pub enum Flag {
     Property {
         /// Name of the system property.
         name: String,
-        /// Its value.
         value: String,
     },
     /// A flag without meaning here (`-Xmx1g`, `-XX:...`, `-javaagent:...`).

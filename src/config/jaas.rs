@@ -27,14 +27,12 @@ use super::secret::Secret;
 /// A whole file: sections in order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Jaas {
-    /// The sections.
     pub sections: Vec<Section>,
 }
 
 /// One section, such as `Server`, `Client`, `QuorumServer` or `QuorumLearner`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Section {
-    /// Its name.
     pub name: String,
     /// Line it starts on.
     pub line: usize,

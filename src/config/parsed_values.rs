@@ -124,12 +124,10 @@ impl ParsedValues {
         self.text(id).unwrap_or_default()
     }
 
-    /// A path.
     pub fn path(&self, id: &str) -> Option<PathBuf> {
         self.text(id).map(PathBuf::from)
     }
 
-    /// A secret.
     pub fn secret(&self, id: &str) -> Option<Secret> {
         self.text(id).map(Secret::new)
     }

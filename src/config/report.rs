@@ -18,15 +18,9 @@ pub enum Verdict {
     /// Does here what it does in ZooKeeper.
     Works,
     /// Nothing here could act on it.
-    NoMeaning {
-        /// Why.
-        why: String,
-    },
+    NoMeaning { why: String },
     /// Stops the start.
-    Refused {
-        /// Why.
-        why: String,
-    },
+    Refused { why: String },
     /// Read and checked, not acted upon yet.
     Later {
         /// What happens instead.

@@ -14,7 +14,6 @@ use super::settings::{Settings, Store, TlsSide};
 /// A file with a secret in it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SecretFile {
-    /// Its path.
     pub path: PathBuf,
     /// What it is, for a message.
     pub what: &'static str,

@@ -140,7 +140,6 @@ pub trait Disk: Clone + Send + 'static {
 pub trait DiskFile: Send + 'static {
     /// Length in bytes.
     fn len(&self) -> io::Result<u64>;
-    /// Is it empty?
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }

@@ -358,7 +358,6 @@ impl<D: Disk> MemberWorker<D> {
         self.worker.failure()
     }
 
-    /// The storage.
     pub fn storage(&self) -> &Storage<D> {
         self.worker.storage()
     }

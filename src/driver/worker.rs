@@ -101,7 +101,6 @@ impl<D: Disk> Worker<D> {
         self.failure.as_ref().or(self.storage.failure())
     }
 
-    /// The storage.
     pub fn storage(&self) -> &Storage<D> {
         &self.storage
     }

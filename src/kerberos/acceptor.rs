@@ -181,7 +181,6 @@ enum State {
     Offer(Login),
     /// The layers were offered; the client chooses.
     Choice(Login),
-    /// Over.
     Over,
 }
 

@@ -39,7 +39,6 @@ pub struct Keytab {
 pub struct Entry {
     /// Name without realm, as krb5 prints it.
     pub name: String,
-    /// Realm.
     pub realm: String,
     /// When the key was written, seconds of Unix time.
     pub written: u32,
@@ -47,7 +46,6 @@ pub struct Entry {
     pub kvno: u32,
     /// Encryption type.
     pub enctype: i32,
-    /// The key.
     pub(super) key: Zeroizing<Vec<u8>>,
 }
 

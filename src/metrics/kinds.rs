@@ -76,7 +76,6 @@ const COUNT: usize = 0;
 const SUM: usize = 1;
 const MIN: usize = 2;
 const MAX: usize = 3;
-/// Cells of a summary.
 pub(super) const SUMMARY_CELLS: usize = 4;
 
 /// Maps signed values to unsigned ones in the same order.
@@ -214,7 +213,6 @@ impl Run {
 pub struct Reading {
     /// Number of values.
     pub count: u64,
-    /// Their sum.
     pub sum: i64,
     /// The smallest; 0 when there was none, as in ZooKeeper.
     pub min: i64,

@@ -24,7 +24,6 @@ pub const KEYS: &str = "oxkeeper_logins_by_key";
 /// Furthest clocks of clients that were let in, ms ahead of ours, label `furthest`: `ahead`, `behind`.
 pub const SKEW: &str = "oxkeeper_client_clock_skew_ms";
 
-/// The counts.
 #[derive(Default)]
 pub struct LoginCounts {
     logins: CounterSet,

@@ -54,7 +54,6 @@ pub struct ServerFacts {
 /// The newest key of a principal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeytabKey {
-    /// Principal.
     pub principal: String,
     /// Its key number.
     pub kvno: u32,
@@ -67,7 +66,6 @@ pub struct KeytabKey {
 /// How often a limit was felt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LimitFacts {
-    /// Its name.
     pub name: String,
     /// Requests that had to wait.
     pub delayed: u64,
@@ -97,7 +95,6 @@ pub struct Machine {
 
 /// A series of our own, for the reference.
 pub struct OwnRow {
-    /// Name.
     pub name: &'static str,
     /// Type in the exposition.
     pub kind: &'static str,

@@ -22,7 +22,6 @@ pub const NAME: &str = "oxkeeper_slow_operations";
 pub struct Slow {
     /// When it was answered, ms since 1970.
     pub at_ms: i64,
-    /// Session.
     pub session: i64,
     /// From where it came.
     pub peer: SocketAddr,

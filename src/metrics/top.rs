@@ -14,7 +14,6 @@ use crate::limits::{TOP_HALVED_AT, TOP_KEYS, TOP_TEXT};
 /// A key and how often it was seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// The key.
     pub key: String,
     /// How often, at most.
     pub count: u64,

@@ -27,7 +27,6 @@ static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
 /// One connection as others see it.
 pub struct Entry<C> {
-    /// Its id.
     pub id: ConnId,
     /// The far end.
     pub peer: Peer,

@@ -28,7 +28,6 @@ use crate::types::{ConnId, Now};
 pub struct Peer {
     /// Address.
     pub ip: IpAddr,
-    /// Port.
     pub port: u16,
     /// Did it come through the TLS listener (`secureClientPort`)?
     pub secure: bool,
@@ -97,7 +96,6 @@ pub struct Outgoing {
 /// Why a connection ended.
 #[derive(Debug)]
 pub enum CloseReason {
-    /// The peer closed it.
     PeerClosed,
     /// Our last reply (closeSession, a refusal) was sent.
     Answered,
@@ -105,7 +103,6 @@ pub enum CloseReason {
     Word,
     /// A frame's length is negative or above `jute.maxbuffer`.
     FrameLength {
-        /// The length.
         length: i32,
         /// `jute.maxbuffer`.
         limit: usize,

@@ -30,7 +30,6 @@ impl std::fmt::Display for Ending {
 /// What a signal asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignalRequest {
-    /// The end.
     End(Ending),
     /// SIGHUP: what can change in a running server is read again.
     Reload,

@@ -44,7 +44,6 @@ impl InitialProtocol {
 pub struct ElectionAddress {
     /// Name or address, IPv6 without brackets.
     pub host: String,
-    /// Port.
     pub port: u16,
 }
 

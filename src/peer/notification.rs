@@ -58,7 +58,6 @@ const OLDEST: usize = 28;
 /// Bytes of a notification whose version is not looked at.
 const OLD: usize = 40;
 
-/// A notification.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notification {
     /// What the sender does.

@@ -89,7 +89,6 @@ impl PacketKind {
     }
 }
 
-/// A packet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Packet {
     /// What it is.
@@ -160,7 +159,6 @@ impl Forwarded {
 /// A session that was heard of since the last ping, and its time-out, ms.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Touch {
-    /// The session.
     pub session: SessionId,
     /// Its time-out, ms.
     pub timeout: i32,
@@ -178,7 +176,6 @@ pub struct Activation {
 /// The leader's word on a session: payload of its [`PacketKind::Revalidate`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Revalidation {
-    /// The session.
     pub session: SessionId,
     /// Does it live?
     pub valid: bool,

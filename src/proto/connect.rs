@@ -73,7 +73,6 @@ pub struct ConnectResponse {
     pub timeout: i32,
     /// The session, 0: refused, connect again with a new one.
     pub session_id: i64,
-    /// Its password.
     pub password: [u8; PASSWORD_LENGTH],
     /// Is this server read-only? `None` leaves the byte out.
     pub read_only: Option<bool>,

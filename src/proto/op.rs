@@ -8,7 +8,6 @@
 /// What a client asks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, PartialOrd, Ord)]
 #[repr(i32)]
-#[allow(missing_docs)]
 pub enum OpCode {
     Create = 1,
     Delete = 2,

@@ -101,7 +101,6 @@ impl WatcherType {
 
 /// A decoded request.
 #[derive(Clone, PartialEq, Debug)]
-#[allow(missing_docs)]
 pub enum Request<'a> {
     Create {
         kind: CreateKind,

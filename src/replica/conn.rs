@@ -144,7 +144,6 @@ struct Busy {
 
 /// Counters of the `cons` word. All relaxed: they are read for people.
 #[derive(Debug, Default)]
-#[allow(missing_docs)]
 pub struct ConnStats {
     pub received: AtomicU64,
     /// Events sent.

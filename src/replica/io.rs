@@ -35,7 +35,6 @@ pub enum DiskOp {
     Find {
         /// The learner's link.
         link: LinkId,
-        /// The zxid.
         zxid: Zxid,
     },
     /// Keep the evidence of a difference beside the data. A wish that cannot be carried out is no failure.

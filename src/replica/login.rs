@@ -33,7 +33,6 @@ use std::sync::atomic::Ordering;
 pub enum SaslEnd {
     /// The client's next token is awaited.
     GoesOn,
-    /// Logged in.
     LoggedIn,
     /// Refused, and the connection stays open without an identity.
     Kept(Reason),

@@ -67,7 +67,6 @@ pub enum Event<'a> {
     },
     /// A transaction was admitted; depth of the queue of transactions under way.
     Admitted {
-        /// Its zxid.
         zxid: Zxid,
         /// How many are under way now.
         under_way: usize,
@@ -93,7 +92,6 @@ pub enum Event<'a> {
     },
     /// A znode was made, changed or deleted. Neighbours in a multi that are alike are told at once.
     Written {
-        /// Its path.
         path: &'a str,
         /// Its data now, bytes; 0 for a deleted one.
         bytes: usize,
@@ -110,7 +108,6 @@ pub enum Event<'a> {
     },
     /// Some work begins, whose end follows on the same thread: who observes has the clock.
     Begins(Work),
-    /// It ends.
     Ends(Work),
     /// Everything that was committed has been applied. Behind the end of [`Work::Round`].
     Round(Round),

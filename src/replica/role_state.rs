@@ -3,7 +3,6 @@
 use super::leader_sessions::LeaderSessions;
 use super::session_queues::SessionQueues;
 
-/// The roles.
 #[derive(Debug)]
 pub(super) enum RoleState {
     /// A standalone server: what is durable here is committed.

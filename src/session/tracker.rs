@@ -23,7 +23,6 @@ pub const EXPIRED: i32 = 0;
 /// A live session, shared with the connection that holds it.
 #[derive(Debug)]
 pub struct Session {
-    /// Its id.
     pub id: SessionId,
     timeout_ms: AtomicU32,
     heard_ms: AtomicU64,

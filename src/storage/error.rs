@@ -16,7 +16,6 @@ use std::path::{Path, PathBuf};
 /// Where in a data directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Place {
-    /// The file.
     pub file: PathBuf,
     /// First byte that is wrong.
     pub offset: u64,

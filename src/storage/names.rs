@@ -112,7 +112,6 @@ pub struct SnapshotFile {
     pub zxid: Zxid,
     /// Its form.
     pub compression: Compression,
-    /// Its path.
     pub path: PathBuf,
 }
 
@@ -121,7 +120,6 @@ pub struct SnapshotFile {
 pub struct LogFile {
     /// The zxid in its name: that of its first record.
     pub first: Zxid,
-    /// Its path.
     pub path: PathBuf,
 }
 

@@ -18,9 +18,7 @@ pub const MIN_KEPT: usize = 3;
 /// Files that are no longer needed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Outdated {
-    /// Snapshots.
     pub snapshots: Vec<PathBuf>,
-    /// Logs.
     pub logs: Vec<PathBuf>,
 }
 

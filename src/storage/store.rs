@@ -119,7 +119,6 @@ impl<D: Disk> Storage<D> {
         &self.dirs
     }
 
-    /// The rules.
     pub fn rules(&self) -> &Rules {
         &self.rules
     }

@@ -49,7 +49,6 @@ pub struct LogReport {
     pub finding: Finding,
 }
 
-/// A snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SnapshotReport {
     /// What stands in it, if it is whole.

@@ -67,7 +67,6 @@ pub fn readable<'a>(shown: &'a CertificateDer<'_>) -> CertificateDer<'a> {
 /// A signature algorithm for certificates that [`readable`] has changed.
 #[derive(Debug)]
 pub struct AsSigned<'a> {
-    /// The algorithm.
     pub algorithm: &'static dyn SignatureVerificationAlgorithm,
     /// What signatures cover: as it is read, and as it was signed.
     pub signed: &'a [(&'a [u8], &'a [u8])],

@@ -139,7 +139,6 @@ pub enum PeerStream {
 }
 
 impl PeerStream {
-    /// Is it encrypted?
     pub fn is_encrypted(&self) -> bool {
         matches!(self, PeerStream::Tls(_))
     }

@@ -19,7 +19,6 @@ pub const HANDSHAKE: u8 = 22;
 /// What a connection speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Speaks {
-    /// TLS.
     Tls,
     /// Anything else.
     Plain,

@@ -31,7 +31,6 @@ struct Piece {
     images: usize,
 }
 
-/// The data of all images.
 #[derive(Debug, Default)]
 pub(super) struct ImageData {
     pieces: Vec<Piece>,

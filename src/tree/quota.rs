@@ -145,7 +145,6 @@ pub struct QuotaExceeded {
     pub hard: bool,
     /// Usage after the change.
     pub usage: i64,
-    /// The limit.
     pub limit: i64,
 }
 

@@ -61,7 +61,6 @@ impl<'a> NodeView<'a> {
         self.node.data_len().unwrap_or(0)
     }
 
-    /// Its ACL.
     pub fn acl(&self) -> &'a AclList {
         self.tree.acls.list(self.node.acl)
     }

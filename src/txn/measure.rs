@@ -79,7 +79,6 @@ pub fn count(bytes: &[u8]) -> Measure {
     measure(bytes, 0, |tape| tape.length().map(drop))
 }
 
-/// A session.
 pub fn session(bytes: &[u8]) -> Measure {
     measure(bytes, 12, |_| Ok(()))
 }

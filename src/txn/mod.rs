@@ -33,7 +33,6 @@ pub struct TxnHeader {
 
 /// Transaction type numbers (op codes; `ZooDefs.OpCode`).
 pub mod kind {
-    #![allow(missing_docs)]
     pub const ERROR: i32 = -1;
     pub const CREATE: i32 = 1;
     pub const DELETE: i32 = 2;
@@ -164,7 +163,6 @@ pub const DIGEST_VERSION: i32 = 2;
 /// A transaction with everything that the log keeps of it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Record {
-    /// Header.
     pub header: TxnHeader,
     /// Body.
     pub txn: Txn,

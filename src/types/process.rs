@@ -19,7 +19,6 @@ pub struct ProcessFigures {
     pub virtual_bytes: Option<u64>,
     /// Resident memory, bytes.
     pub resident_bytes: Option<u64>,
-    /// Threads.
     pub threads: Option<u64>,
 }
 

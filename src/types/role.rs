@@ -1,6 +1,5 @@
 //! What a server is to its clients and to its ensemble.
 
-/// The role of a server.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub enum ServerRole {
     /// It is no member of an ensemble.

@@ -5,14 +5,12 @@
 pub struct Usage {
     /// Bytes of data.
     pub bytes: u64,
-    /// Znodes.
     pub znodes: u64,
 }
 
 /// A znode, and what lies below it at any depth.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Subtree {
-    /// Its path.
     pub path: String,
     /// What lies below.
     pub below: Usage,
@@ -25,7 +23,6 @@ pub struct Subtree {
 /// A znode with much data, or with a long list of children.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LargeZnode {
-    /// Its path.
     pub path: String,
     /// Bytes of the data, or of the list as a reply.
     pub bytes: u64,

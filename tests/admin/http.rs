@@ -11,14 +11,11 @@ use crate::support::{Kind, Server, Spec, ports};
 /// Longest wait for an answer.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// An answer.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// Its status.
     pub status: u16,
     /// Header lines in lower case.
     pub head: String,
-    /// Its body.
     pub body: Vec<u8>,
 }
 

@@ -17,7 +17,6 @@ use crate::stats::{Histogram, median, spread};
 
 /// A row with the medians of every server.
 pub struct Line {
-    /// The row.
     pub row: &'static Row,
     /// Median of Java's windows.
     pub java: Option<f64>,

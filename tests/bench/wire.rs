@@ -50,7 +50,6 @@ pub const REPLY_HEADER: usize = 16;
 /// The xid of a watch event.
 pub const XID_EVENT: i32 = -1;
 
-/// The xid of a ping.
 const XID_PING: i32 = -2;
 
 /// The xid of `setWatches`.
@@ -122,7 +121,6 @@ pub fn reconnect(timeout_ms: i32, session: [u8; 8], password: [u8; 16]) -> Vec<u
     frame(&b.0)
 }
 
-/// A ping.
 pub fn ping() -> Vec<u8> {
     request(XID_PING, op::PING, |_| {})
 }

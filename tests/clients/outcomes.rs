@@ -9,7 +9,6 @@ use std::fmt::Write;
 /// How a test ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It passed.
     Passed,
     /// It failed or erred.
     Failed,

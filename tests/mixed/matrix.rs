@@ -87,7 +87,6 @@ impl Cell {
     }
 }
 
-/// All cells.
 fn cells() -> Vec<Cell> {
     let mut cells = Vec::new();
     for made in [Made::OneOfUs, Made::TwoOfUs, Made::Observer] {

@@ -21,7 +21,6 @@ impl Record {
         }
     }
 
-    /// A string.
     pub fn string(mut self, value: Option<&[u8]>) -> Record {
         put(self.bytes(), value);
         let shown = match value {

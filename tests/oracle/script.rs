@@ -21,7 +21,6 @@ pub enum Piece {
 /// One request frame.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Frame {
-    /// The xid.
     pub xid: i32,
     /// Op code number, known or not.
     pub op: i32,
@@ -84,7 +83,6 @@ pub enum Step {
     Connect {
         /// Whose.
         slot: usize,
-        /// How.
         how: Connect,
         /// Time-out to ask for, ms.
         timeout: i32,
@@ -130,7 +128,6 @@ impl fmt::Display for Step {
     }
 }
 
-/// A script.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Script {
     /// What it was made from.
@@ -145,7 +142,6 @@ pub struct Script {
 /// The end of a script.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Finale {
-    /// A request.
     Request(Frame),
     /// A second connection that wants the session with a wrong password.
     WrongPassword,

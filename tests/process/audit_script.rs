@@ -6,7 +6,6 @@ use oxkeeper::types::{Acl, Id, perms};
 
 use crate::wire::Wire;
 
-/// A create.
 pub fn create<'a>(kind: CreateKind, path: &'a str, flags: i32, acl: Vec<Acl>) -> Request<'a> {
     Request::Create { kind, path: path.into(), data: Some(b"data"), acl, flags }
 }

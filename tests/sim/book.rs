@@ -28,7 +28,6 @@ pub struct Page {
     pub current: u32,
     /// The epoch of the last LEADERINFO that reached it in this life.
     pub promised: u32,
-    /// Its role.
     pub role: ServerRole,
     /// Epoch of the role.
     pub epoch: u32,

@@ -53,7 +53,6 @@ pub fn last(log: &Log) -> i64 {
 
 /// What watchers of a node are told of a transaction.
 pub mod told {
-    #![allow(missing_docs)]
     pub const CREATED: u8 = 1;
     pub const DELETED: u8 = 2;
     pub const CHANGED: u8 = 4;
@@ -63,9 +62,7 @@ pub mod told {
 /// A node after a transaction that concerned it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeState {
-    /// Data.
     pub data: Option<Bytes>,
-    /// Stat.
     pub stat: Stat,
     /// Names of children, ascending.
     pub children: Vec<String>,

@@ -23,7 +23,6 @@ pub struct Shape {
     pub second_site: bool,
     /// Do reconfigurations happen?
     pub reconfigures: bool,
-    /// Clients.
     pub clients: usize,
     /// Requests that a client keeps under way.
     pub depth: usize,
@@ -64,7 +63,6 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// All members.
     pub fn members(&self) -> usize {
         self.voters + self.observers
     }
@@ -160,7 +158,6 @@ impl Plan {
         }
     }
 
-    /// Its schedule.
     pub fn schedule(&self) -> Vec<Fault> {
         let draw = || crate::faults::draw(self.seed, &self.shape, 5 * SECOND, self.length);
         self.faults.clone().unwrap_or_else(draw)

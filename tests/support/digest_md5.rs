@@ -61,7 +61,6 @@ impl Answer {
         hex(&md5(text.as_bytes()))
     }
 
-    /// The token.
     pub fn token(&self) -> Vec<u8> {
         self.token_with(&self.proof())
     }

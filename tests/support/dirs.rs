@@ -17,7 +17,6 @@ impl Dir {
         Self(Some(dir.expect("a temporary directory can be made")))
     }
 
-    /// Its path.
     pub fn path(&self) -> &Path {
         self.0.as_ref().expect("held until dropped").path()
     }

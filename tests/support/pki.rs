@@ -23,7 +23,6 @@ pub const PASSWORD: &str = "changeit";
 /// Longest run of a tool.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// An authority.
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     /// Its certificate.

@@ -231,7 +231,6 @@ impl Server {
         }
     }
 
-    /// Its process.
     pub fn process(&mut self) -> &mut Process {
         &mut self.process
     }

@@ -31,7 +31,6 @@ pub fn optional(bytes: Option<&[u8]>) -> String {
     bytes.map_or_else(|| "null".to_owned(), text)
 }
 
-/// A list.
 pub fn list<T>(items: &[T], one: impl Fn(&T) -> String) -> String {
     format!("[{}]", items.iter().map(one).collect::<Vec<_>>().join(", "))
 }
@@ -46,7 +45,6 @@ pub fn acls(items: &[Acl]) -> String {
     list(items, |a| format!("{} {} {}", a.perms, text(a.id.scheme.as_bytes()), text(a.id.id.as_bytes())))
 }
 
-/// A stat.
 pub fn stat(s: &Stat) -> String {
     format!(
         "{{czxid={:#x} mzxid={:#x} ctime={} mtime={} version={} cversion={} aversion={} ephemeralOwner={:#x} \

@@ -11,7 +11,6 @@ pub const TRANSFER: &str = "/console/transfer";
 /// Something that an operator does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// End this session.
     EndSession(SessionId),
     /// Hand the leadership over to this member.
     Transfer(ServerId),

@@ -66,13 +66,10 @@ pub fn span(ms: i64) -> String {
 /// A cell of a table.
 #[derive(Debug, Clone)]
 pub enum Cell {
-    /// A text.
     Text(String),
-    /// A number.
     Number(String),
     /// A link to a znode.
     Znode {
-        /// Its path.
         path: String,
         /// What is shown.
         text: String,
@@ -91,12 +88,10 @@ pub enum Cell {
 }
 
 impl Cell {
-    /// A text.
     pub fn text(text: impl Into<String>) -> Cell {
         Cell::Text(text.into())
     }
 
-    /// A number.
     pub fn number(number: impl ToString) -> Cell {
         Cell::Number(number.to_string())
     }
@@ -105,7 +100,6 @@ impl Cell {
         matches!(self, Cell::Number(_))
     }
 
-    /// Its HTML.
     pub fn html(&self) -> String {
         match self {
             Cell::Text(text) | Cell::Number(text) => escape(text),
@@ -121,7 +115,6 @@ impl Cell {
     }
 }
 
-/// A table.
 pub fn table(heads: &[&str], rows: &[Vec<Cell>]) -> String {
     if rows.is_empty() {
         return "<p class=\"note\">none</p>\n".to_owned();
@@ -155,7 +148,6 @@ pub fn facts(rows: &[(&str, Cell)]) -> String {
     out
 }
 
-/// A heading.
 pub fn heading(text: &str) -> String {
     format!("<h2>{}</h2>\n", escape(text))
 }
@@ -168,7 +160,6 @@ pub fn note(text: &str) -> String {
 /// What stands around every page.
 #[derive(Debug)]
 pub struct Frame<'a> {
-    /// Its title.
     pub title: &'a str,
     /// Its path, of those in [`NAVIGATION`].
     pub at: &'a str,

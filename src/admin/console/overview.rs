@@ -37,7 +37,6 @@ pub struct Told {
     pub connections: String,
     /// Its latency, in milliseconds.
     pub latency: String,
-    /// Its version.
     pub version: String,
 }
 
@@ -64,7 +63,6 @@ fn without_date(version: &str) -> &str {
 /// Something that is wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// What.
     pub what: String,
     /// What to do about it.
     pub cure: String,
@@ -73,7 +71,6 @@ pub struct Problem {
 /// Something that ends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expiry {
-    /// What.
     pub what: String,
     /// When, milliseconds from now.
     pub left_ms: i64,
@@ -88,9 +85,7 @@ pub struct Overview {
     pub history: Vec<Point>,
     /// Is anybody served?
     pub serving: bool,
-    /// The server.
     pub server: ServerStatus,
-    /// Its gauges.
     pub gauges: Gauges,
     /// The member of an ensemble.
     pub member: Option<MemberFacts>,

@@ -9,14 +9,12 @@ use super::html::{Cell, heading, note, table};
 use crate::admin::status::WatchSummary;
 use crate::types::SessionId;
 
-/// A session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionLine {
     /// Its number.
     pub id: SessionId,
     /// Where its client is connected here.
     pub client: String,
-    /// Who it is.
     pub who: String,
     /// Its time-out, milliseconds; 0 if it is not known here.
     pub timeout_ms: i64,
@@ -57,7 +55,6 @@ pub fn sessions(lines: &[SessionLine], total: usize, operates: bool) -> String {
 /// A watched path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WatchLine {
-    /// The path.
     pub path: String,
     /// Sessions that watch its data.
     pub sessions: usize,

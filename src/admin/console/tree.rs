@@ -19,13 +19,11 @@ pub enum Znode {
         /// Its ACL, where the caller may see that.
         acl: Option<Vec<Acl>>,
     },
-    /// It.
     Shown {
         /// What is known about it.
         stat: Stat,
         /// The first bytes of its data; `None` without data.
         data: Option<Vec<u8>>,
-        /// Its ACL.
         acl: Vec<Acl>,
         /// Names of children, the first ones.
         children: Vec<String>,

@@ -156,7 +156,6 @@ impl<D: Disk> NewFile<D> {
         })
     }
 
-    /// Appends.
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         self.file.write_all_at(bytes, self.at).map_err(|e| Fault::io("cannot write", &self.tmp, &e))?;
         self.at += bytes.len() as u64;

@@ -64,11 +64,9 @@ pub struct FileSums {
     pub blocks: Vec<u32>,
 }
 
-/// A snapshot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SnapshotMember {
-    /// The file.
     pub file: FileSums,
     /// The zxid in its name: transactions behind it complete it.
     pub zxid: Z,
@@ -83,7 +81,6 @@ pub struct SnapshotMember {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LogMember {
-    /// The file.
     pub file: FileSums,
     /// Its first transaction.
     pub first: Z,

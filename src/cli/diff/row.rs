@@ -52,9 +52,7 @@ pub struct Numbers {
 /// A znode.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Row {
-    /// Its path.
     pub path: String,
-    /// Its kind.
     pub kind: Kind,
     /// Bytes of its data; -1 for null.
     pub len: i64,
@@ -62,7 +60,6 @@ pub struct Row {
     pub data: [u8; 16],
     /// The beginning of the SHA-256 of its ACL.
     pub acl: [u8; 16],
-    /// Its numbers.
     pub numbers: Numbers,
 }
 

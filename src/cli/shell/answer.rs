@@ -19,7 +19,6 @@ use std::io::Write as _;
 pub enum Format {
     /// As UTF-8.
     Plain,
-    /// Base64.
     Base64,
     /// A table of bytes.
     Hex,
@@ -42,7 +41,6 @@ pub enum Answer {
     Children(Vec<String>, Option<Stat>),
     /// Data and, if asked for, the stat.
     Data(Option<Vec<u8>>, Format, Option<Stat>),
-    /// A stat.
     Stat(Stat),
     /// An ACL and, if asked for, the stat.
     Acl(Vec<Acl>, Option<Stat>),
@@ -50,7 +48,6 @@ pub enum Answer {
     List(&'static str, Vec<String>),
     /// Scheme and user of each identity.
     Identities(Vec<(String, String)>),
-    /// An event.
     Event(WatchedEvent),
 }
 

@@ -15,11 +15,9 @@ pub type Run = fn(&mut Shell, &Parsed) -> Result<(), Failure>;
 /// One command.
 #[derive(Clone, Copy)]
 pub struct Command {
-    /// Its name.
     pub name: &'static str,
     /// Its arguments in the usage text.
     pub usage: &'static str,
-    /// Its flags.
     pub flags: Flags,
     /// Does its usage list the flags?
     pub lists_flags: bool,

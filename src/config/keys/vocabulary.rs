@@ -77,13 +77,10 @@ pub enum Area {
     Throttling,
     /// ACLs and authentication providers.
     Acl,
-    /// SASL of clients.
     SaslClient,
-    /// TLS of clients.
     TlsClient,
     /// Members and election.
     Quorum,
-    /// Observers.
     Observers,
     /// Dynamic reconfiguration.
     Reconfig,

@@ -33,7 +33,6 @@ pub enum StoreKind {
     Jks,
     /// PEM text.
     Pem,
-    /// PKCS#12.
     Pkcs12,
     /// Bouncy Castle FIPS key store.
     Bcfks,

@@ -17,9 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 /// Who logs in, and where.
 #[derive(Clone, Debug)]
 pub struct Login {
-    /// The user.
     pub user: String,
-    /// Its password.
     pub password: Secret,
     /// What the service is called.
     pub names: Names,

@@ -38,7 +38,6 @@ pub struct GssLogin;
 pub struct Login {
     /// Whose tickets.
     pub credential: Cred,
-    /// The service.
     pub service: Service,
     /// Must the server prove itself?
     pub mutual: bool,

@@ -54,7 +54,6 @@ pub enum Credentials {
     Password {
         /// The name.
         user: String,
-        /// The password.
         password: Secret,
     },
 }

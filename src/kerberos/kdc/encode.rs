@@ -6,7 +6,6 @@
 
 use super::super::der::tag;
 
-/// An element.
 pub(super) fn element(tag: u8, inside: &[u8]) -> Vec<u8> {
     let mut out = vec![tag];
     let length = inside.len();
@@ -34,7 +33,6 @@ pub(super) fn sequence(parts: &[Vec<u8>]) -> Vec<u8> {
     element(tag::SEQUENCE, &parts.concat())
 }
 
-/// An INTEGER.
 pub(super) fn integer(value: i64) -> Vec<u8> {
     let bytes = value.to_be_bytes();
     let sign = if value < 0 { 0xff } else { 0 };

@@ -39,7 +39,6 @@ const LIFE: i64 = 600;
 /// Encryption types that are asked for unless krb5.conf names others: AES, the new ones first.
 pub const AES: [i32; 4] = [20, 19, 18, 17];
 
-/// A question.
 #[derive(Clone, Debug)]
 pub struct Question<'a> {
     /// Whose ticket, without realm.

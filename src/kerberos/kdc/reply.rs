@@ -21,7 +21,6 @@ const ENCTYPES: usize = 32;
 /// TicketFlags: renewable.
 const RENEWABLE: u32 = 0x0080_0000;
 
-/// An answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// KRB-ERROR.

@@ -29,7 +29,6 @@ use super::ffi::{Role, credential};
 pub struct KrbError {
     /// Its code (`KRB5...` of krb5.h).
     pub code: i32,
-    /// Its text.
     pub text: String,
 }
 

@@ -4,8 +4,6 @@
 //!
 //! * Declarations only; [`super`] wraps each of them and says why a call is safe.
 
-#![allow(missing_docs)]
-
 use std::ffi::{c_char, c_uint, c_void};
 
 /// `krb5_data`.

@@ -22,7 +22,6 @@ pub enum Verdict {
         /// Last token.
         last: Option<Vec<u8>>,
     },
-    /// It is refused.
     Refused(Refusal),
 }
 

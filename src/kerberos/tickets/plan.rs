@@ -22,7 +22,6 @@ pub struct Life {
 pub enum Plan {
     /// Nothing yet.
     Keep,
-    /// Renew it.
     Renew,
     /// Log in anew with the keytab.
     Login,

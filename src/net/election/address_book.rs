@@ -15,7 +15,6 @@ use crate::config::quorum::Ensemble;
 use crate::peer::ElectionAddress;
 use crate::types::ServerId;
 
-/// The book.
 #[derive(Debug)]
 pub struct AddressBook {
     own: RwLock<Vec<ElectionAddress>>,

@@ -51,14 +51,12 @@ use peers::Peers;
 /// What the election network tells.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ElectionEvent {
-    /// A notification.
     Notification {
         /// Of whom.
         from: ServerId,
         /// What it says.
         note: Notification,
     },
-    /// A heartbeat.
     Heartbeat {
         /// Of whom.
         from: ServerId,

@@ -73,7 +73,6 @@ struct State {
 /// A new connection's place.
 #[derive(Debug)]
 pub struct Place {
-    /// Its number.
     pub number: u64,
     /// Woken when there is something to say.
     pub wake: Arc<Notify>,

@@ -14,11 +14,9 @@ use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, X_CONT
 /// An answer.
 #[derive(Debug)]
 pub struct Reply {
-    /// Its status.
     pub status: StatusCode,
     /// Headers, beside those of its length.
     pub headers: Vec<(HeaderName, HeaderValue)>,
-    /// The body.
     pub body: ReplyBody,
 }
 
@@ -60,7 +58,6 @@ impl Reply {
         Reply::new(status, "text/plain; charset=utf-8", ReplyBody::Bytes(Bytes::from(text.into())))
     }
 
-    /// JSON.
     pub fn json(status: StatusCode, text: impl Into<String>) -> Reply {
         Reply::new(status, "application/json", ReplyBody::Bytes(Bytes::from(text.into())))
     }

@@ -14,18 +14,14 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::tls::X509Identity;
 
-/// A request.
 #[derive(Debug)]
 pub struct HttpRequest {
-    /// The method.
     pub method: Method,
     /// The path, decoded; without dot segments and control characters.
     pub path: String,
     /// The query's names and values, decoded, in order.
     pub query: Vec<(String, String)>,
-    /// The headers.
     pub headers: HeaderMap,
-    /// The body.
     pub body: Body,
     /// Who asks, by the socket.
     pub peer: SocketAddr,

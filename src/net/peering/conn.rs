@@ -24,7 +24,6 @@ pub fn ended(e: &io::Error) -> String {
 /// A connection.
 #[derive(Debug)]
 pub struct Conn {
-    /// The stream.
     pub stream: PeerStream,
     /// What was read and not used.
     pub inbox: BytesMut,

@@ -24,7 +24,6 @@ use crate::os::listeners;
 pub struct PeerAddress {
     /// Host of its own server line; `None`: all addresses (`quorumListenOnAllIPs`).
     pub host: Option<String>,
-    /// Port.
     pub port: u16,
 }
 

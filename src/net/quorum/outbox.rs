@@ -77,7 +77,6 @@ impl State {
 pub enum Taken {
     /// Packets.
     Bytes(Vec<Bytes>),
-    /// A stream.
     Stream(Box<dyn Chunks>),
     /// There is nothing, and nothing will come.
     End,
@@ -142,7 +141,6 @@ impl Outbox {
         connected
     }
 
-    /// Was it?
     pub fn was_hung_up(&self) -> bool {
         self.state.lock().hung_up
     }

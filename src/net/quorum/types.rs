@@ -87,10 +87,8 @@ pub enum LinkEvent {
     Down {
         /// Its number.
         link: LinkId,
-        /// Why.
         why: String,
     },
-    /// Packets.
     Packets {
         /// Over which link.
         link: LinkId,

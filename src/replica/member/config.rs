@@ -23,7 +23,6 @@ pub struct MemberConfig {
     pub last_seen: Option<Ensemble>,
     /// `secondSite.servers`; empty without a second site.
     pub second_site: BTreeSet<u64>,
-    /// Of the replica.
     pub replica: ReplicaConfig,
     /// tickTime.
     pub tick: Duration,

@@ -50,10 +50,8 @@ pub enum MemberInput {
     LinkDown {
         /// Its number.
         link: LinkId,
-        /// Why.
         why: String,
     },
-    /// A packet.
     Packet {
         /// Over which connection.
         link: LinkId,

@@ -30,7 +30,6 @@ use crate::os::clock;
 use crate::server::clients::front::Front;
 use crate::types::ServerId;
 
-/// The site.
 pub struct AdminSite {
     /// The server.
     pub front: Arc<Front>,

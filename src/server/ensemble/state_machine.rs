@@ -25,7 +25,6 @@ use crate::types::{Instant, LinkId, Now};
 
 /// A member and its ways out.
 pub struct EnsembleMember<D: Disk> {
-    /// The member.
     pub member: Member,
     /// Told when the member has taken over a history from the disk.
     pub branch: Branch,

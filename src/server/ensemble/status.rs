@@ -152,7 +152,6 @@ impl EnsembleStatus {
         self.serving.load(Ordering::Acquire)
     }
 
-    /// The role.
     pub fn role(&self) -> RoleNow {
         self.role.lock().clone()
     }

@@ -25,7 +25,6 @@ use crate::types::{LinkId, Zxid};
 
 /// Receives snapshots for a member.
 pub struct MemberStore<D: Disk> {
-    /// The medium.
     pub medium: D,
     /// Where on it.
     pub dirs: Dirs,

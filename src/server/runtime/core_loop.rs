@@ -45,7 +45,6 @@ pub struct Core<M, D: Disk> {
     pub machine: M,
     /// What comes in.
     pub inbox: Arc<Queue<CoreMessage>>,
-    /// Its disk.
     pub disk: Arc<DiskService<D>>,
     /// The way to the snapshot thread: a snapshot is due.
     pub snapshots: Arc<Queue<()>>,

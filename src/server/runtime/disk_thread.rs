@@ -104,7 +104,6 @@ impl<D: Disk> LogService for DiskService<D> {
 
 /// What the disk thread works with.
 pub struct DiskThread<D: Disk> {
-    /// The disk.
     pub disk: Arc<DiskService<D>>,
     /// The way back to the core, which may run on this thread.
     pub core: Arc<dyn Submit>,

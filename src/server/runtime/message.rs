@@ -23,7 +23,6 @@ pub enum CoreMessage {
     Member(MemberInput),
     /// By a link of a member: packets, in order.
     Packets {
-        /// The link.
         link: LinkId,
         /// What came.
         packets: Vec<Packet>,

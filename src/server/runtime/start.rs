@@ -322,7 +322,6 @@ impl Starting {
 pub struct Handles<M> {
     /// Runs the core loop.
     pub executor: Arc<CallerRunsExecutor<CoreLoop<M, RealDisk>>>,
-    /// The disk.
     pub disk: Arc<DiskService<RealDisk>>,
     /// Which history the files belong to.
     pub branch: Branch,

@@ -35,7 +35,6 @@ pub struct Running {
     pub tasks: Vec<JoinHandle<()>>,
     /// The core's inbox.
     pub inbox: Arc<Queue<CoreMessage>>,
-    /// The log.
     pub log: Arc<dyn LogService>,
     /// The snapshot thread's.
     pub snapshots: Arc<Queue<()>>,

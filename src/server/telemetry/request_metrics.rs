@@ -225,7 +225,6 @@ impl RequestMetrics {
         self.begun.store(clock::mono().0, Relaxed);
     }
 
-    /// It ends.
     pub fn ends(&self, work: Work) {
         let nanos = clock::mono().0.saturating_sub(self.begun.load(Relaxed));
         match work {

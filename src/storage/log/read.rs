@@ -20,7 +20,6 @@ use std::path::{Path, PathBuf};
 /// A whole record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Entry<'a> {
-    /// Its zxid.
     pub zxid: Zxid,
     /// Where it begins in the file.
     pub offset: u64,

@@ -18,7 +18,6 @@ use crate::types::Zxid;
 pub struct Hidden {
     /// Where it begins.
     pub offset: u64,
-    /// Its zxid.
     pub zxid: Zxid,
 }
 

@@ -135,7 +135,6 @@ impl<D: Disk> LogWriter<D> {
         self.marks.set()
     }
 
-    /// The marks.
     pub fn marks(&mut self) -> &mut Marks<D> {
         &mut self.marks
     }

@@ -36,7 +36,6 @@ use crate::types::{Zxid, mutant};
 /// How storage behaves: the keys of the configuration that concern it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Rules {
-    /// The log's.
     pub log: LogRules,
     /// `snapshot.compression.method`.
     pub compression: Compression,

@@ -60,7 +60,6 @@ pub enum LeaderInput {
 /// What goes to a learner.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ToLearner {
-    /// A packet.
     Packet(Packet),
     /// PROPOSAL and COMMIT of every transaction of the log behind `after`, up to `upto`.
     Log {
@@ -117,7 +116,6 @@ pub enum LeaderOutput {
         link: LinkId,
         /// The learner.
         server: ServerId,
-        /// The request.
         request: Forwarded,
         /// What its client has proven.
         auth: Vec<Id>,

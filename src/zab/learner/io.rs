@@ -87,10 +87,7 @@ pub enum LearnerOutput {
     /// Everything up to here is committed: apply it.
     Commit(Zxid),
     /// The leader is established: serve clients.
-    Serve {
-        /// Its epoch.
-        epoch: u32,
-    },
+    Serve { epoch: u32 },
     /// The leader's word on a session.
     Revalidated(Revalidation),
     /// The oldest sync under way is answered.

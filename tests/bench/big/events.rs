@@ -37,7 +37,6 @@ const USUAL: Event = Event {
     run: |_, _| Ok(Outcome::default()),
 };
 
-/// All events.
 pub const EVENTS: &[Event] = &[
     Event {
         id: "end-together",

@@ -128,7 +128,6 @@ impl<'a> Field<'a> {
         self.notes.push(note);
     }
 
-    /// All notes.
     pub fn into_notes(self) -> Vec<String> {
         self.notes
     }

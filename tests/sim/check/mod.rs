@@ -39,34 +39,27 @@ use std::collections::BTreeSet;
 pub enum Seen<'a> {
     /// A member handed a transaction to its log (the page has it already).
     Appended {
-        /// Who.
         who: Who,
         /// What its log ended with before.
         before: i64,
-        /// Its zxid.
         zxid: i64,
     },
     /// A disk reported an epoch durable (the page still has the old one).
     Epoch {
-        /// Who.
         who: Who,
         /// `acceptedEpoch`, otherwise `currentEpoch`.
         accepted: bool,
-        /// The epoch.
         epoch: u32,
     },
     /// A notification leaves.
     Voted {
-        /// Who.
         who: Who,
         /// What it says.
         note: &'a Notification,
     },
     /// A packet leaves.
     Sent {
-        /// Who.
         who: Who,
-        /// The packet.
         packet: &'a Packet,
         /// The disk, to be looked at now and then.
         disk: &'a MemDisk,
@@ -75,33 +68,24 @@ pub enum Seen<'a> {
     Arrived {
         /// At whom.
         who: Who,
-        /// The packet.
         packet: &'a Packet,
     },
     /// A role changed (the page still has the old one).
     Role {
-        /// Who.
         who: Who,
         /// To what.
         change: &'a RoleChange,
     },
     /// A serving member's tree went on to here (the history still ends where it did).
     Delivering {
-        /// Who.
         who: Who,
         /// Up to here.
         upto: i64,
     },
     /// The history contains what a serving member has applied.
-    Delivered {
-        /// Who.
-        who: Who,
-        /// Its tree.
-        tree: &'a Tree,
-    },
+    Delivered { who: Who, tree: &'a Tree },
     /// A process is about to start from this.
     Recovered {
-        /// Who.
         who: Who,
         /// The last zxid that recovery found, -1 for a disk that is not to be trusted.
         last: i64,
@@ -138,9 +122,7 @@ pub enum Seen<'a> {
         client: &'a Client,
         /// What it had asked.
         sent: &'a Sent,
-        /// Header.
         header: &'a ReplyHeader,
-        /// Body.
         body: &'a [u8],
         /// Who answered.
         who: Who,
@@ -184,7 +166,6 @@ pub type Recover<'a> = dyn Fn(&MemDisk) -> Result<i64, String> + 'a;
 
 /// One invariant.
 pub trait Check {
-    /// Its number.
     fn number(&self) -> u8;
     /// Looks at something.
     fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String>;

@@ -12,7 +12,6 @@ use oxkeeper::types::Acl;
 /// How the requests of a run are mixed, per cent of requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Mix {
-    /// Writes.
     pub writes: u64,
     /// Of the reads, those that leave a watch.
     pub watches: u64,

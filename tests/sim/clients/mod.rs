@@ -84,7 +84,6 @@ impl Kind {
     }
 }
 
-/// A watch.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Watch {
     pub path: String,
@@ -246,7 +245,6 @@ impl Client {
         Some(self.frame(OpCode::SetWatches2, &request, Ask::SetWatches, 0, now))
     }
 
-    /// A ping.
     pub fn ping(&mut self, now: Time) -> Vec<u8> {
         self.frame(OpCode::Ping, &Request::Ping, Ask::Ping, 0, now)
     }

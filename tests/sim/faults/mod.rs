@@ -23,7 +23,6 @@ pub struct Fault {
     pub at: Time,
     /// For how long, where it has a length.
     pub lasts: Time,
-    /// What.
     pub what: What,
 }
 

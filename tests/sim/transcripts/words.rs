@@ -20,7 +20,6 @@ pub fn durable<T>(value: T) -> Durable<T> {
     Durable::new(value, &Synced::by_disk())
 }
 
-/// A number.
 pub fn number<T: std::str::FromStr>(word: Option<&str>) -> T {
     let word = word.expect("a number");
     word.parse().ok().unwrap_or_else(|| panic!("{word} is no number"))

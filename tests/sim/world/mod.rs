@@ -116,7 +116,6 @@ impl Observe for Watcher {
     }
 }
 
-/// The world.
 pub struct World {
     plan: Plan,
     schedule: Vec<Fault>,

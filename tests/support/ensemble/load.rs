@@ -20,7 +20,6 @@ use crate::support::{Kind, cache, java};
 pub enum By {
     /// Our own client.
     Rust,
-    /// kazoo.
     Kazoo,
     /// Java's own client of 3.9.5.
     Java,

@@ -15,7 +15,6 @@ pub struct Namespace {
     pub name: String,
     /// The bridge's end of its cable.
     pub port: String,
-    /// Its address.
     pub address: IpAddr,
 }
 

@@ -16,7 +16,6 @@ use crate::config::settings::Settings;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Weight {
-    /// It agrees.
     Agrees,
     /// It could not be asked, or is worth knowing.
     Note,

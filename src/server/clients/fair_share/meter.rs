@@ -20,7 +20,6 @@ use crate::types::{Instant, OnceEvery};
 /// What a request costs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Cost {
-    /// Reads.
     pub reads: u64,
     /// Writes; each part of a multi is one.
     pub writes: u64,
@@ -31,7 +30,6 @@ pub struct Cost {
 /// A limit in force, and how often it was felt.
 #[derive(Debug)]
 pub struct Rule {
-    /// The limit.
     pub limit: Limit,
     /// Requests that had to wait.
     pub delayed: AtomicU64,
@@ -86,7 +84,6 @@ pub struct Meter {
     pub rule: Arc<Rule>,
     /// The subject, for people.
     pub who: String,
-    /// Its connections.
     pub connections: AtomicU64,
     used: Mutex<Used>,
 }
