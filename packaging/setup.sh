@@ -73,7 +73,7 @@ lacking_for_tests() {
     has nc                                       || pick netcat-openbsd nmap-ncat
     has strace                                   || pick strace strace
     python3 -c 'import ensurepip, venv' 2> /dev/null || pick python3-venv python3
-    # The ring of packages: the unit's score, its sandbox, the packages themselves in fresh roots.
+    # The tests of packages: the unit's score, its sandbox, the packages themselves in fresh roots.
     has systemd-analyze                          || pick systemd systemd
     has bwrap                                    || pick bubblewrap bubblewrap
     has man                                      || pick man-db man-db

@@ -151,9 +151,9 @@ pub trait DiskFile: Send + 'static {
     fn set_len(&mut self, len: u64) -> io::Result<()>;
     /// Reserves room up to `len` and makes the file that long, reading as zeros.
     fn preallocate(&mut self, len: u64) -> io::Result<()>;
-    /// Gives reserved room behind `from` back; length and contents (zeros) stay. Only a wish.
+    /// Gives reserved room behind `from` back; length and contents (zeros) stay. Only a hint.
     fn release(&mut self, from: u64);
-    /// Its bytes will not be read again soon: they need not be cached. Only a wish.
+    /// Its bytes will not be read again soon: they need not be cached. Only a hint.
     fn forget(&self, _at: u64, _len: u64) {}
     /// Makes contents and length durable.
     fn sync(&mut self) -> io::Result<Synced>;

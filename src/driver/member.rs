@@ -1,14 +1,14 @@
-//! The disk of a member: carries out its wishes, one queue of them, and answers each.
+//! The disk of a member: carries out its operations, one queue of them, and answers each.
 //!
 //! # Invariants
 //!
-//! * Wishes are carried out in the order in which they were made. Appends that follow each other
+//! * Operations are carried out in the order in which they were made. Appends that follow each other
 //!   are one write and one sync; an epoch behind them is written after that sync.
 //! * While there is no room everything waits behind the append that found none.
 //! * After a failure that latched nothing is carried out any more, and nothing is promised.
 //! * What takes as long as the log or a tree is large is no work for the log's thread: see [`BackgroundWork`]. A search
 //!   that fails is no failure of the log.
-//! * A staged snapshot waits for its installation alone: any other wish of a learner means that it was given up.
+//! * A staged snapshot waits for its installation alone: any other operation of a learner means that it was given up.
 //! * Damaged files stay in their place until a leader proposes an epoch: it was elected without this member's vote, so
 //!   that a majority of the others holds everything. They are set aside then, before anything is written.
 //! * A staged snapshot changes nothing before its [`DiskOp::Install`]; one that the disk did not take

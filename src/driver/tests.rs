@@ -1,4 +1,4 @@
-//! A member's disk, by its wishes and answers.
+//! A member's disk, by its operations and answers.
 
 use super::*;
 use crate::disk::mem::{Fault, MemDisk};
@@ -95,7 +95,7 @@ impl Rig {
 }
 
 #[test]
-fn wishes_are_answered_in_order_and_appends_together() {
+fn operations_are_answered_in_order_and_appends_together() {
     let mut rig = open(&MemDisk::new());
     assert_eq!(rig.start.znodes, EMPTY);
     let mut ops = vec![DiskOp::Accepted(1)];

@@ -2,9 +2,9 @@
 //!
 //! # Invariants
 //!
-//! * Wishes are one queue: they are carried out, and answered, in the order in which they were
+//! * Operations are one queue: they are carried out, and answered, in the order in which they were
 //!   made. Only appends that follow each other are answered together.
-//! * A wish that failed is answered by [`DiskDone::Failed`], once, and nothing after it is carried out.
+//! * An operation that failed is answered by [`DiskDone::Failed`], once, and nothing after it is carried out.
 
 use super::digest_state::Divergence;
 use super::input::{Recovered, StorageState};
@@ -13,7 +13,7 @@ use crate::types::{Generation, LinkId, Zxid};
 use crate::zab::{LogView, Proposal};
 use std::path::PathBuf;
 
-/// A wish to the disk.
+/// An operation of the disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskOp {
     /// Log a transaction behind all that was handed over before.
@@ -37,27 +37,27 @@ pub enum DiskOp {
         link: LinkId,
         zxid: Zxid,
     },
-    /// Keep the evidence of a difference beside the data. A wish that cannot be carried out is no failure.
+    /// Keep the evidence of a difference beside the data. An operation that cannot be carried out is no failure.
     Keep(Box<Divergence>),
-    /// Where does history end? Appends that still wait for room are given up, and every wish behind
+    /// Where does history end? Appends that still wait for room are given up, and every operation behind
     /// them up to here: the end of a role asks so.
     Settle,
 }
 
-/// The answer to a wish.
+/// The answer to an operation.
 #[derive(Debug)]
 pub enum DiskDone {
     /// To appends.
     Logged {
         /// Proof for everything up to here, if anything new became durable.
         durable: Option<Durable<Zxid>>,
-        /// How the storage is now. While it is full, appends and all wishes behind them wait.
+        /// How the storage is now. While it is full, appends and all operations behind them wait.
         state: StorageState,
         /// A snapshot is due; the log was rolled for it.
         snapshot_due: bool,
         /// Transactions and bytes that were written.
         written: (u64, u64),
-        /// Transactions, or other wishes, that still wait for room.
+        /// Transactions, or other operations, that still wait for room.
         waiting: usize,
     },
     /// To [`DiskOp::Accepted`].

@@ -132,7 +132,7 @@ pub struct ServerTls {
     current: ArcSwap<Current>,
     own_not_after: Mutex<Option<i64>>,
     looked: Mutex<Look>,
-    gate: Semaphore,
+    permits: Semaphore,
     limit: usize,
 }
 
@@ -160,7 +160,7 @@ impl ServerTls {
             current: ArcSwap::from_pointee(config),
             own_not_after: Mutex::new(material.own_not_after),
             looked: Mutex::new(looked),
-            gate: Semaphore::new(TLS_HANDSHAKES),
+            permits: Semaphore::new(TLS_HANDSHAKES),
             limit: TLS_HANDSHAKES,
         };
         Ok((tls, material.notices))
@@ -169,7 +169,7 @@ impl ServerTls {
     /// The same with another bound on handshakes under way (`netty.server.outstandingHandshake.limit`).
     pub fn with_handshakes(self, limit: usize) -> ServerTls {
         let limit = limit.clamp(1, Semaphore::MAX_PERMITS);
-        ServerTls { gate: Semaphore::new(limit), limit, ..self }
+        ServerTls { permits: Semaphore::new(limit), limit, ..self }
     }
 
     /// Servers of these hosts may connect from now on; established connections stay.
@@ -185,7 +185,7 @@ impl ServerTls {
 
     /// Handshakes under way.
     pub fn handshakes(&self) -> usize {
-        self.limit.saturating_sub(self.gate.available_permits())
+        self.limit.saturating_sub(self.permits.available_permits())
     }
 
     /// Last second of the own certificate's validity, Unix time.
@@ -232,7 +232,7 @@ impl ServerTls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let Ok(_permit) = self.gate.try_acquire() else {
+        let Ok(_permit) = self.permits.try_acquire() else {
             return Err(Refusal::new(Reason::TlsBusy, format!("{} handshakes are under way", self.limit)));
         };
         let current = self.current.load_full();

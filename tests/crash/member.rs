@@ -1,4 +1,4 @@
-//! A member's disk: what it wishes in a follower's and in a leader's session, in that order, and
+//! A member's disk: what it is asked in a follower's and in a leader's session, in that order, and
 //! what must hold after a crash at any moment of it.
 //!
 //! # Invariants
@@ -39,7 +39,7 @@ pub fn all() -> Vec<Path> {
         plain("follower: snapshot", member, snapshot),
         plain("follower: snapshot over segments", segments, snapshot),
         plain("follower: first snapshot", empty, first_snapshot),
-        plain("follower: all wishes at once", member, at_once),
+        plain("follower: all operations at once", member, at_once),
         plain("follower: interrupted, then again", member, again),
         plain("leader", member, leader),
     ]
@@ -109,7 +109,7 @@ impl<'a> Script<'a> {
         self.expect(vec![all]);
     }
 
-    /// Hands wishes over; the answers, unless one of them is a failure or waits for room.
+    /// Hands operations over; the answers, unless one of them is a failure or waits for room.
     fn ask(&mut self, ops: Vec<DiskOp>) -> Result<Vec<DiskDone>, StorageError> {
         let mut ops = ops;
         let done = self.worker.handle(&mut ops);

@@ -5,7 +5,7 @@
 //! * Tickets are real; what no client library would send is written by the tests' own client.
 
 use crate::forged::table::Table;
-use crate::kerberos::client::{Client, Wish, login};
+use crate::kerberos::client::{Client, LoginOptions, login};
 use crate::kerberos::inside::{given, run, use_tickets};
 use crate::support::kdc::Realm;
 use oxkeeper::auth::names::NamePolicy;
@@ -142,12 +142,12 @@ pub fn cases() {
 
 fn authzids(table: &mut Table, plain: &SaslServer) {
     use_tickets(&given("ALICE"));
-    let honest = outcome(login(&mut plain.exchange(), Wish::of(SERVICE))).expect("an honest login");
+    let honest = outcome(login(&mut plain.exchange(), LoginOptions::of(SERVICE))).expect("an honest login");
     assert_eq!((honest.principal.as_str(), honest.id.as_str()), ("alice@ZK.TEST", "alice@ZK.TEST"));
     for other in OTHERS {
-        for wish in [Wish::of(SERVICE), Wish::of(SERVICE).mutual()] {
-            let case = format!("alice asks to be {other}{}", if wish.mutual { ", mutual" } else { "" });
-            let came = outcome(login(&mut plain.exchange(), wish.authzid(other)));
+        for options in [LoginOptions::of(SERVICE), LoginOptions::of(SERVICE).mutual()] {
+            let case = format!("alice asks to be {other}{}", if options.mutual { ", mutual" } else { "" });
+            let came = outcome(login(&mut plain.exchange(), options.authzid(other)));
             table.note(WAY, &case, &honest.id, id(came));
         }
     }
@@ -160,7 +160,7 @@ fn id(came: Result<Login, Refusal>) -> String {
 
 fn refused(table: &mut Table, case: &str, server: &SaslServer, tickets: &str, reason: Reason) {
     use_tickets(&given(tickets));
-    let came = outcome(login(&mut server.exchange(), Wish::of(SERVICE))).map(|login| login.id);
+    let came = outcome(login(&mut server.exchange(), LoginOptions::of(SERVICE))).map(|login| login.id);
     table.refused(WAY, case, reason, came);
 }
 
@@ -190,7 +190,7 @@ fn foreign(table: &mut Table, plain: &SaslServer) {
         for (how, server) in
             [("", plain), (", bare names", &bare), (", wide rules", &ruled), (", listed", &listed)]
         {
-            let came = outcome(login(&mut server.exchange(), Wish::of(SERVICE)));
+            let came = outcome(login(&mut server.exchange(), LoginOptions::of(SERVICE)));
             table.own(WAY, &format!("trusted realm: {name}{how}"), came.clone());
             table.note(WAY, &format!("trusted realm: the id of {name}{how}"), &full, id(came));
         }
@@ -202,7 +202,7 @@ fn foreign(table: &mut Table, plain: &SaslServer) {
 fn powers(table: &mut Table, plain: &SaslServer) {
     for (case, tickets) in [("super", "SUPER"), ("super/localhost", "SUPERHOST"), ("BOB", "CAPITALS")] {
         use_tickets(&given(tickets));
-        let came = outcome(login(&mut plain.exchange(), Wish::of(SERVICE)));
+        let came = outcome(login(&mut plain.exchange(), LoginOptions::of(SERVICE)));
         table.own(WAY, &format!("principal {case}"), came);
     }
     let bare = server(|s| {
@@ -225,7 +225,7 @@ fn tokens(table: &mut Table, plain: &SaslServer) {
     let mut refuse = |case: &str, reason: Reason, step: SaslStep| {
         table.refused(WAY, case, reason, outcome(step).map(|login| login.id));
     };
-    let recorded = Client::new(Wish::of(SERVICE)).login(&mut plain.exchange()).sent;
+    let recorded = Client::new(LoginOptions::of(SERVICE)).login(&mut plain.exchange()).sent;
     refuse("a recorded login", Reason::KrbReplay, plain.exchange().step(Some(&recorded[0])));
     let sibling = server(|_| ());
     refuse(
@@ -234,10 +234,10 @@ fn tokens(table: &mut Table, plain: &SaslServer) {
         sibling.exchange().step(Some(&recorded[0])),
     );
     for service in ["zookeeper/elsewhere@ZK.TEST", "HTTP/localhost@ZK.TEST"] {
-        let step = login(&mut plain.exchange(), Wish::of(service));
+        let step = login(&mut plain.exchange(), LoginOptions::of(service));
         refuse(&format!("a ticket for {service}"), Reason::KrbWrongService, step);
     }
-    let mut changed = Client::new(Wish::of(SERVICE)).first();
+    let mut changed = Client::new(LoginOptions::of(SERVICE)).first();
     let middle = changed.len() / 2;
     changed[middle] ^= 1;
     // The middle lies in the ticket, which is the KDC's word: it no longer opens.

@@ -14,7 +14,7 @@ use oxkeeper::auth::sasl::{Login, Refusal, SaslStep};
 use oxkeeper::kerberos::GssapiConfig;
 use oxkeeper::kerberos::server::{Meters, Names, SaslServer, SaslServerConfig};
 
-use crate::kerberos::client::{Client, Wish, login};
+use crate::kerberos::client::{Client, LoginOptions, login};
 use crate::kerberos::inside::{given, inside, run, use_tickets};
 use crate::need;
 use crate::support::kdc::{Realm, shift_clock};
@@ -102,19 +102,19 @@ fn allowed() {
     let (server, seen) = server(&given("KEYTAB"));
     let mut exchange = server.exchange();
     use_tickets(&given("ALICE"));
-    let wish = Wish::of(SERVICE);
+    let options = LoginOptions::of(SERVICE);
     let authzids = ["", "alice@ZK.TEST", "alice"];
-    for wish in [wish.clone(), wish.clone().mutual()] {
+    for options in [options.clone(), options.clone().mutual()] {
         for authzid in authzids {
             // One exchange serves one login after the other: a client may begin anew.
-            let login = logged_in(login(&mut exchange, wish.clone().authzid(authzid)));
+            let login = logged_in(login(&mut exchange, options.clone().authzid(authzid)));
             assert_eq!((login.principal.as_str(), login.id.as_str()), ("alice@ZK.TEST", "alice"));
             assert_eq!(login.service.as_deref(), Some(SERVICE));
             assert!(login.ends.is_some_and(|ends| ends > 1_700_000_000));
         }
     }
-    assert_eq!(logged_in(login(&mut exchange, wish.clone().mutual().delegating())).id, "alice");
-    let other = logged_in(login(&mut exchange, Wish::of("zookeeper/127.0.0.1@ZK.TEST")));
+    assert_eq!(logged_in(login(&mut exchange, options.clone().mutual().delegating())).id, "alice");
+    let other = logged_in(login(&mut exchange, LoginOptions::of("zookeeper/127.0.0.1@ZK.TEST")));
     assert_eq!(
         other.service.as_deref(),
         Some("zookeeper/127.0.0.1@ZK.TEST"),
@@ -123,18 +123,18 @@ fn allowed() {
     // A service's name may have no host, and the configuration may name the service alone.
     for principal in ["zookeeper@ZK.TEST", "zookeeper"] {
         let (bare, _) = server_of(&given("KEYTAB"), principal);
-        let login = logged_in(login(&mut bare.exchange(), Wish::of("zookeeper@ZK.TEST").mutual()));
+        let login = logged_in(login(&mut bare.exchange(), LoginOptions::of("zookeeper@ZK.TEST").mutual()));
         assert_eq!(login.service.as_deref(), Some("zookeeper@ZK.TEST"));
     }
     use_tickets(&given("HDFS"));
-    assert_eq!(logged_in(login(&mut exchange, wish.clone())).id, "hdfs/nn.example");
+    assert_eq!(logged_in(login(&mut exchange, options.clone())).id, "hdfs/nn.example");
 
     // The ticket says who it is, whatever else the client asks to be called.
     for asked in ["alice", "HDFS/nn.example@ZK.TEST", "hdfs", "\u{fffd}"] {
-        assert_eq!(logged_in(login(&mut exchange, wish.clone().authzid(asked))).id, "hdfs/nn.example");
+        assert_eq!(logged_in(login(&mut exchange, options.clone().authzid(asked))).id, "hdfs/nn.example");
     }
     let layered =
-        refused(login(&mut exchange, wish.clone().mutual().layer(4)), Reason::SaslLayer, &["layer 4"]);
+        refused(login(&mut exchange, options.clone().mutual().layer(4)), Reason::SaslLayer, &["layer 4"]);
     assert_eq!(layered.who.as_deref(), Some("hdfs/nn.example@ZK.TEST"));
     let skews = seen.skews.lock().unwrap();
     assert!(skews.len() >= 8 && skews.iter().all(|ms| ms.abs() < 120_000), "{skews:?}");
@@ -178,16 +178,17 @@ fn logins_that_are_refused() {
 fn refusals() {
     let (server, _) = server(&given("KEYTAB"));
     let mut exchange = server.exchange();
-    let wish = Wish::of(SERVICE);
+    let options = LoginOptions::of(SERVICE);
     use_tickets(&given("ALICE"));
-    let elsewhere = login(&mut exchange, Wish::of("zookeeper/elsewhere@ZK.TEST"));
+    let elsewhere = login(&mut exchange, LoginOptions::of("zookeeper/elsewhere@ZK.TEST"));
     refused(elsewhere, Reason::KrbWrongService, &["for zookeeper/elsewhere@ZK.TEST", SERVICE]);
-    let foreign = login(&mut exchange, Wish::of("HTTP/localhost@ZK.TEST").mutual());
+    let foreign = login(&mut exchange, LoginOptions::of("HTTP/localhost@ZK.TEST").mutual());
     let foreign = refused(foreign, Reason::KrbWrongService, &["HTTP/localhost@ZK.TEST", "service zookeeper"]);
     assert_eq!(foreign.who.as_deref(), Some("alice@ZK.TEST"));
 
     use_tickets(&given("AHEAD"));
-    let skewed = refused(login(&mut exchange, wish.clone()), Reason::KrbSkew, &[" s ahead of this server's"]);
+    let skewed =
+        refused(login(&mut exchange, options.clone()), Reason::KrbSkew, &[" s ahead of this server's"]);
     assert_eq!(skewed.who.as_deref(), Some("alice@ZK.TEST"));
     assert!(
         skewed.detail.contains("client clock is 4") || skewed.detail.contains("client clock is 3"),
@@ -195,31 +196,31 @@ fn refusals() {
     );
 
     use_tickets(&given("THREE"));
-    let three = refused(login(&mut exchange, wish.clone()), Reason::NameShape, &["one or two components"]);
+    let three = refused(login(&mut exchange, options.clone()), Reason::NameShape, &["one or two components"]);
     assert_eq!(three.who.as_deref(), Some("a/b/c@ZK.TEST"));
     use_tickets(&given("STRANGER"));
-    let stranger = refused(login(&mut exchange, wish.clone().mutual()), Reason::NameRealm, &[]);
+    let stranger = refused(login(&mut exchange, options.clone().mutual()), Reason::NameRealm, &[]);
     assert_eq!(stranger.who.as_deref(), Some("alice@OTHER.TEST"));
 
-    replays(&server, wish.clone());
-    broken_tokens(&server, wish);
+    replays(&server, options.clone());
+    broken_tokens(&server, options);
 }
 
 /// What was sent once is refused afterwards, by this server and by its successor.
-fn replays(first: &SaslServer, wish: Wish) {
+fn replays(first: &SaslServer, options: LoginOptions) {
     use_tickets(&given("ALICE"));
-    let ended = Client::new(wish).login(&mut first.exchange());
+    let ended = Client::new(options).login(&mut first.exchange());
     logged_in(ended.last);
     refused(first.exchange().step(Some(&ended.sent[0])), Reason::KrbReplay, &[]);
     let (restarted, _) = server(&given("KEYTAB"));
     refused(restarted.exchange().step(Some(&ended.sent[0])), Reason::KrbReplay, &[]);
 }
 
-fn broken_tokens(server: &SaslServer, wish: Wish) {
+fn broken_tokens(server: &SaslServer, options: LoginOptions) {
     let step = |token: &[u8]| server.exchange().step(Some(token));
-    let good = Client::new(wish.clone()).first();
+    let good = Client::new(options.clone()).first();
     refused(step(&good[..good.len() / 2]), Reason::KrbBadToken, &[]);
-    let mut changed = Client::new(wish.clone()).first();
+    let mut changed = Client::new(options.clone()).first();
     let last = changed.len() - 1;
     changed[last] ^= 1; // the authenticator
     refused(step(&changed), Reason::KrbBadToken, &[]);
@@ -234,25 +235,25 @@ fn broken_tokens(server: &SaslServer, wish: Wish) {
     // Out of turn: the answer to an AP-REP that is not empty, a choice that is no token.
     let mut exchange = server.exchange();
     assert!(matches!(
-        exchange.step(Some(&Client::new(wish.clone().mutual()).first())),
+        exchange.step(Some(&Client::new(options.clone().mutual()).first())),
         SaslStep::Challenge(_)
     ));
     refused(exchange.step(Some(b"x")), Reason::SaslSequence, &[]);
-    assert!(matches!(exchange.step(Some(&Client::new(wish.clone()).first())), SaslStep::Challenge(_)));
+    assert!(matches!(exchange.step(Some(&Client::new(options.clone()).first())), SaslStep::Challenge(_)));
     refused(exchange.step(Some(b"x")), Reason::KrbBadToken, &["the last token"]);
-    changed_choices(server, &wish);
-    logged_in(login(&mut exchange, wish));
+    changed_choices(server, &options);
+    logged_in(login(&mut exchange, options));
 }
 
 /// The last token with each of its bytes changed, or cut there: none is taken.
-fn changed_choices(server: &SaslServer, wish: &Wish) {
+fn changed_choices(server: &SaslServer, options: &LoginOptions) {
     let mut at = 0;
     let mut length = 1;
     while at < length {
         for cut in [false, true] {
             let mut exchange = server.exchange();
             let mut tokens = 0;
-            Client::new(wish.clone()).converse(&mut |token| {
+            Client::new(options.clone()).converse(&mut |token| {
                 tokens += 1;
                 let mut token = token.to_vec();
                 if tokens == 2 {
@@ -312,7 +313,8 @@ fn keys_that_do_not_fit() {
 fn wrong_keys() {
     use_tickets(&given("ALICE"));
     let (server, _) = server(&given("KEYTAB"));
-    let step = |host: &str| login(&mut server.exchange(), Wish::of(&format!("zookeeper/{host}@ZK.TEST")));
+    let step =
+        |host: &str| login(&mut server.exchange(), LoginOptions::of(&format!("zookeeper/{host}@ZK.TEST")));
     let wrong =
         ["zookeeper/wrong@ZK.TEST, kvno 1, aes256-cts-hmac-sha1-96", "kvno 1 aes256-cts-hmac-sha1-96"];
     refused(step("wrong"), Reason::KrbWrongKey, &wrong);
@@ -376,7 +378,7 @@ fn ended() {
         let mut kinit = Command::new("kinit");
         kinit.args(["-l", lifetime, "-k", "-t"]).arg(given("CLIENTS")).arg("alice");
         assert!(kinit.status().expect("kinit").success());
-        Client::new(Wish::of(SERVICE)).try_first()
+        Client::new(LoginOptions::of(SERVICE)).try_first()
     };
     let long = token("5m").expect("a ticket for the service");
     // On a busy machine a short ticket may end before it is used.

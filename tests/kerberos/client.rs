@@ -15,7 +15,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 /// What a client wants.
 #[derive(Clone, Debug)]
-pub struct Wish {
+pub struct LoginOptions {
     /// Service principal, with realm.
     pub service: String,
     /// Mutual authentication, as C and Python clients ask for and Java clients do not.
@@ -28,27 +28,27 @@ pub struct Wish {
     pub authzid: String,
 }
 
-impl Wish {
+impl LoginOptions {
     /// As a Java client does it, without an authorization id.
-    pub fn of(service: &str) -> Wish {
+    pub fn of(service: &str) -> LoginOptions {
         let (service, authzid) = (service.to_owned(), String::new());
-        Wish { service, mutual: false, delegate: false, choice: [1, 0, 0, 0], authzid }
+        LoginOptions { service, mutual: false, delegate: false, choice: [1, 0, 0, 0], authzid }
     }
 
-    pub fn mutual(self) -> Wish {
-        Wish { mutual: true, ..self }
+    pub fn mutual(self) -> LoginOptions {
+        LoginOptions { mutual: true, ..self }
     }
 
-    pub fn delegating(self) -> Wish {
-        Wish { delegate: true, ..self }
+    pub fn delegating(self) -> LoginOptions {
+        LoginOptions { delegate: true, ..self }
     }
 
-    pub fn layer(self, layer: u8) -> Wish {
-        Wish { choice: [layer, 0, 0xff, 0xff], ..self }
+    pub fn layer(self, layer: u8) -> LoginOptions {
+        LoginOptions { choice: [layer, 0, 0xff, 0xff], ..self }
     }
 
-    pub fn authzid(self, authzid: &str) -> Wish {
-        Wish { authzid: authzid.to_owned(), ..self }
+    pub fn authzid(self, authzid: &str) -> LoginOptions {
+        LoginOptions { authzid: authzid.to_owned(), ..self }
     }
 }
 
@@ -62,20 +62,21 @@ pub struct Ended {
 /// A client that has its tickets and has sent nothing yet.
 pub struct Client {
     context: ClientCtx,
-    wish: Wish,
+    options: LoginOptions,
 }
 
 impl Client {
     /// With the tickets of this process.
-    pub fn new(wish: Wish) -> Client {
+    pub fn new(options: LoginOptions) -> Client {
         let mechanisms = OidSet::singleton(GSS_MECH_KRB5).expect("a set of mechanisms");
         let tickets =
             Cred::acquire(None, None, CredUsage::Initiate, Some(&mechanisms)).expect("tickets in the cache");
-        let name = Name::new(wish.service.as_bytes(), Some(GSS_NT_KRB5_PRINCIPAL)).expect("a service's name");
+        let name =
+            Name::new(options.service.as_bytes(), Some(GSS_NT_KRB5_PRINCIPAL)).expect("a service's name");
         let mut flags = CtxFlags::GSS_C_INTEG_FLAG | CtxFlags::GSS_C_CONF_FLAG;
-        flags.set(CtxFlags::GSS_C_MUTUAL_FLAG, wish.mutual);
-        flags.set(CtxFlags::GSS_C_DELEG_FLAG, wish.delegate);
-        Client { context: ClientCtx::new(Some(tickets), name, flags, Some(GSS_MECH_KRB5)), wish }
+        flags.set(CtxFlags::GSS_C_MUTUAL_FLAG, options.mutual);
+        flags.set(CtxFlags::GSS_C_DELEG_FLAG, options.delegate);
+        Client { context: ClientCtx::new(Some(tickets), name, flags, Some(GSS_MECH_KRB5)), options }
     }
 
     /// The first token.
@@ -94,7 +95,7 @@ impl Client {
         let first = self.first();
         let mut reply = send(&first);
         let mut sent = vec![first];
-        if self.wish.mutual
+        if self.options.mutual
             && let Some(token) = &reply
         {
             assert!(self.context.step(Some(token), None).expect("a good AP-REP").is_none());
@@ -104,7 +105,7 @@ impl Client {
         let Some(offer) = reply else { return sent };
         let offer = self.context.unwrap(&offer).expect("a signed offer");
         assert_eq!(&*offer, [1, 0, 0, 0], "no layer is offered");
-        let choice = [&self.wish.choice[..], self.wish.authzid.as_bytes()].concat();
+        let choice = [&self.options.choice[..], self.options.authzid.as_bytes()].concat();
         let choice = self.context.wrap(false, &choice).expect("a signed choice").to_vec();
         send(&choice);
         sent.push(choice);
@@ -135,6 +136,6 @@ fn cpu() -> Duration {
 }
 
 /// A login with the tickets of this process.
-pub fn login(exchange: &mut Exchange, wish: Wish) -> SaslStep {
-    Client::new(wish).login(exchange).last
+pub fn login(exchange: &mut Exchange, options: LoginOptions) -> SaslStep {
+    Client::new(options).login(exchange).last
 }

@@ -12,7 +12,7 @@ use oxkeeper::kerberos::GssapiConfig;
 use oxkeeper::kerberos::server::{SaslServer, SaslServerConfig};
 
 use crate::kerberos::acceptor::{Seen, logged_in};
-use crate::kerberos::client::{Wish, login};
+use crate::kerberos::client::{LoginOptions, login};
 use crate::kerberos::inside::{given, inside, run, use_tickets};
 use crate::need;
 use crate::support::active_directory::ActiveDirectory;
@@ -60,14 +60,14 @@ fn logins() {
     // Java and Active Directory do not tell names apart that differ in case alone.
     for principal in [SERVICE, "zookeeper", "ZooKeeper/LOCALHOST@corp.test"] {
         let (server, seen) = server(principal);
-        let login = logged_in(login(&mut server.exchange(), Wish::of(SERVICE).mutual()));
+        let login = logged_in(login(&mut server.exchange(), LoginOptions::of(SERVICE).mutual()));
         assert_eq!((login.id.as_str(), login.service.as_deref()), ("alice@CORP.TEST", Some(SERVICE)));
         assert_eq!(seen.keys.lock().unwrap()[0], (SERVICE.to_owned(), 2, 18));
     }
     let (server, _) = server(SERVICE);
     // One key, one account: as at Java's server the name on the ticket's envelope decides nothing.
-    let other = logged_in(login(&mut server.exchange(), Wish::of("host/localhost@CORP.TEST")));
+    let other = logged_in(login(&mut server.exchange(), LoginOptions::of("host/localhost@CORP.TEST")));
     assert_eq!(other.service.as_deref(), Some(SERVICE));
     use_tickets(&given("STRANGER"));
-    assert_eq!(logged_in(login(&mut server.exchange(), Wish::of(SERVICE))).id, "alice@USERS.TEST");
+    assert_eq!(logged_in(login(&mut server.exchange(), LoginOptions::of(SERVICE))).id, "alice@USERS.TEST");
 }

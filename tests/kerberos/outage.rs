@@ -10,7 +10,7 @@ use std::time::Duration;
 use oxkeeper::auth::sasl::SaslStep;
 
 use crate::kerberos::acceptor::{SERVICE, logged_in, server};
-use crate::kerberos::client::{Client, Wish, login};
+use crate::kerberos::client::{Client, LoginOptions, login};
 use crate::kerberos::inside::{given, inside, run, use_tickets};
 use crate::need;
 use crate::support::kdc::Realm;
@@ -25,9 +25,9 @@ fn a_server_starts_and_serves_without_a_kdc() {
         let (server, seen) = server(&given("KEYTAB"));
         let mut spent = Duration::ZERO;
         for n in 0..HELD {
-            let wish = Wish::of(SERVICE);
-            let wish = if n % 2 == 0 { wish } else { wish.mutual() };
-            let ended = Client::new(wish).login(&mut server.exchange());
+            let options = LoginOptions::of(SERVICE);
+            let options = if n % 2 == 0 { options } else { options.mutual() };
+            let ended = Client::new(options).login(&mut server.exchange());
             logged_in(ended.last);
             spent += ended.spent;
         }
@@ -82,7 +82,7 @@ fn bump_under_load() {
         let load = scope.spawn(|| {
             let mut count = 0_u32;
             while !over.load(Ordering::Relaxed) || count < 100 {
-                let step = login(&mut server.exchange(), Wish::of(SERVICE));
+                let step = login(&mut server.exchange(), LoginOptions::of(SERVICE));
                 if !matches!(step, SaslStep::Done { .. }) {
                     eprintln!("login {count}: {step:?}");
                     failed.fetch_add(1, Ordering::Relaxed);

@@ -12,7 +12,7 @@ use oxkeeper::jute::Reader;
 use oxkeeper::proto::OpCode;
 
 use crate::kerberos::acceptor::SERVICE;
-use crate::kerberos::client::{Client, Wish};
+use crate::kerberos::client::{Client, LoginOptions};
 use crate::kerberos::inside::{given, inside, run, use_tickets};
 use crate::need;
 use crate::support::kdc::Realm;
@@ -52,10 +52,10 @@ fn send(wire: &mut Wire, token: &[u8]) -> io::Result<(i32, Option<Vec<u8>>)> {
 }
 
 /// A session that is logged in, and the tokens that did it.
-fn log_in(port: u16, wish: Wish) -> io::Result<(Wire, Vec<Vec<u8>>)> {
+fn log_in(port: u16, options: LoginOptions) -> io::Result<(Wire, Vec<Vec<u8>>)> {
     let mut wire = Wire::connect(port, TIMEOUT)?;
     let mut end = Err(io::Error::other("no exchange"));
-    let sent = Client::new(wish).converse(&mut |token| match send(&mut wire, token) {
+    let sent = Client::new(options).converse(&mut |token| match send(&mut wire, token) {
         Ok((0, Some(reply))) => Some(reply),
         Ok((0, None)) => {
             end = Ok(());
@@ -117,9 +117,9 @@ fn held_tickets_serve_while_there_is_no_kdc() {
     for _run in 0..2 {
         let server = start();
         for n in 0..HELD / 2 {
-            let wish = Wish::of(SERVICE);
+            let options = LoginOptions::of(SERVICE);
             let (mut wire, _) =
-                log_in(server.port(), if n % 2 == 0 { wish } else { wish.mutual() }).expect("a login");
+                log_in(server.port(), if n % 2 == 0 { options } else { options.mutual() }).expect("a login");
             if n % 100 == 0 {
                 assert!(who_am_i(&mut wire).contains(&"sasl:alice@ZK.TEST".to_owned()));
             }
@@ -140,7 +140,7 @@ fn a_recorded_login_is_refused() {
     let mut recorded = Vec::new();
     for _ in 0..RECORDED {
         // As Java clients log in: nothing of the server's part is new from one time to the next.
-        let (wire, mut sent) = log_in(server.port(), Wish::of(SERVICE)).expect("a login");
+        let (wire, mut sent) = log_in(server.port(), LoginOptions::of(SERVICE)).expect("a login");
         replay(server.port(), &sent[0]);
         wire.close().expect("the recorded session is not disturbed");
         recorded.push(sent.swap_remove(0));
@@ -176,7 +176,7 @@ fn an_encryption_type_that_the_server_forbids_is_told() {
     let permitted = "[libdefaults]\n  permitted_enctypes = aes256-cts-hmac-sha384-192\n";
     std::fs::write(&strict, conf.replace("[libdefaults]\n", permitted)).expect("a file");
     let server = start_with(&strict);
-    let refused = log_in(server.port(), Wish::of(SERVICE)).err().expect("a refusal");
+    let refused = log_in(server.port(), LoginOptions::of(SERVICE)).err().expect("a refusal");
     assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied, "{refused}");
     let log = server.logged("KRB_ENCTYPE");
     assert!(log.contains("aes256-cts-hmac-sha1-96"), "{log}");
@@ -193,8 +193,9 @@ fn a_keytab_that_is_behind_turns_nobody_away_for_good() {
     let (keytab, ahead) = (given("KEYTAB"), given("REALM_DIR").join("ahead.keytab"));
     crate::kerberos::outage::new_key(&ahead);
     crate::kerberos::outage::fresh_ticket();
-    let closed =
-        log_in(server.port(), Wish::of(SERVICE)).err().expect("no login with a key that is not there yet");
+    let closed = log_in(server.port(), LoginOptions::of(SERVICE))
+        .err()
+        .expect("no login with a key that is not there yet");
     assert_ne!(
         closed.kind(),
         io::ErrorKind::PermissionDenied,
@@ -202,7 +203,7 @@ fn a_keytab_that_is_behind_turns_nobody_away_for_good() {
     );
     server.logged("KRB_NO_KEY");
     std::fs::rename(&ahead, &keytab).expect("the keytab is replaced");
-    let (mut wire, _) = log_in(server.port(), Wish::of(SERVICE)).expect("a login, without a restart");
+    let (mut wire, _) = log_in(server.port(), LoginOptions::of(SERVICE)).expect("a login, without a restart");
     assert!(who_am_i(&mut wire).contains(&"sasl:alice@ZK.TEST".to_owned()));
 }
 
@@ -220,7 +221,7 @@ fn keys_change_under_a_loaded_server() {
     let (over, retries) = (AtomicBool::new(false), AtomicUsize::new(0));
     let (operations, logins) = std::thread::scope(|scope| {
         let long = scope.spawn(|| {
-            let (mut wire, _) = log_in(port, Wish::of(SERVICE).mutual()).expect("a login");
+            let (mut wire, _) = log_in(port, LoginOptions::of(SERVICE).mutual()).expect("a login");
             assert_eq!(wire.create("/load", b"0", 0).expect("a session"), 0);
             let mut count = 0_usize;
             while !over.load(Ordering::Relaxed) || count < 100 {
@@ -256,7 +257,7 @@ fn keys_change_under_a_loaded_server() {
 /// Logs in as a client does: when the connection is closed without a reply, once more.
 fn log_in_again(port: u16) -> (Wire, usize) {
     for tries in 0..50 {
-        match log_in(port, Wish::of(SERVICE)) {
+        match log_in(port, LoginOptions::of(SERVICE)) {
             Ok((wire, _)) => return (wire, tries),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => panic!("{error}"),
             Err(_) => {}

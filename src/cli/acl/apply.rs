@@ -6,7 +6,7 @@
 //! * An ACL is set only at the version that was looked at, and only if the plan's `was` (if it has one) still holds.
 //! * A plan that would leave a znode without anybody who may change its ACL is refused as a whole.
 
-use super::plan::{self, Wish, is_masked, shown, somebody_rules};
+use super::plan::{self, AclChange, is_masked, shown, somebody_rules};
 use crate::cli::doctor::link::LinkArgs;
 use crate::cli::fault::{Fault, plain};
 use crate::cli::tree_args::session;
@@ -44,11 +44,11 @@ pub struct ApplyArgs {
 
 /// Applies; true if every line was, or was so already.
 pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Fault> {
-    let wishes = plan::read(&args.plan)?;
-    if let Some(wish) = wishes.iter().find(|w| !somebody_rules(&w.acl)).filter(|_| !args.no_admin) {
+    let changes = plan::read(&args.plan)?;
+    if let Some(change) = changes.iter().find(|w| !somebody_rules(&w.acl)).filter(|_| !args.no_admin) {
         return Err(Fault::Refused(format!(
             "nobody could change the ACL of {} any more: give somebody a, or say --no-admin; nothing was changed",
-            plain(&wish.path)
+            plain(&change.path)
         )));
     }
     let mut undo = match args.undo.as_deref().filter(|_| !args.dry_run) {
@@ -58,7 +58,7 @@ pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Fault> {
     let (session, server) = session(&args.link, property)?;
     let mut done = Done::default();
     let mut result = Ok(());
-    for some in wishes.chunks(WALK_AHEAD) {
+    for some in changes.chunks(WALK_AHEAD) {
         result = batch(&session, some, undo.as_mut(), &mut done);
         if result.is_err() {
             break;
@@ -82,51 +82,58 @@ struct Done {
 }
 
 /// Looks at a few znodes, keeps what they have, sets what they shall have.
-fn batch(session: &Blocking, wishes: &[Wish], undo: Option<&mut Undo>, done: &mut Done) -> Result<(), Fault> {
-    let mut todo: Vec<(&Wish, Vec<Acl>, i32)> = Vec::with_capacity(wishes.len());
-    for wish in wishes {
-        match session.wait(session.client().get_acl(&wish.path)) {
-            Ok((now, _)) if now == wish.acl => done.same += 1,
-            Ok((now, stat)) => match why_not(wish, &now) {
-                None => todo.push((wish, now, stat.aversion)),
-                Some(why) => leave(wish, why, done),
+fn batch(
+    session: &Blocking,
+    changes: &[AclChange],
+    undo: Option<&mut Undo>,
+    done: &mut Done,
+) -> Result<(), Fault> {
+    let mut todo: Vec<(&AclChange, Vec<Acl>, i32)> = Vec::with_capacity(changes.len());
+    for change in changes {
+        match session.wait(session.client().get_acl(&change.path)) {
+            Ok((now, _)) if now == change.acl => done.same += 1,
+            Ok((now, stat)) => match why_not(change, &now) {
+                None => todo.push((change, now, stat.aversion)),
+                Some(why) => leave(change, why, done),
             },
-            Err(ClientError::Refused { code: Code::NoNode, .. }) => leave(wish, "it does not exist", done),
+            Err(ClientError::Refused { code: Code::NoNode, .. }) => leave(change, "it does not exist", done),
             Err(ClientError::Refused { code: Code::NoAuth, .. }) => {
-                leave(wish, "its ACL may not be read", done)
+                leave(change, "its ACL may not be read", done)
             }
             Err(e) => return Err(e.into()),
         }
     }
-    for (wish, now, _) in &todo {
-        println!("{}: {} -> {}", wish.path.escape_debug(), shown(now), shown(&wish.acl));
+    for (change, now, _) in &todo {
+        println!("{}: {} -> {}", change.path.escape_debug(), shown(now), shown(&change.acl));
     }
     let Some(undo) = undo else {
         done.set += todo.len() as u64;
         return Ok(());
     };
     undo.keep(&todo)?;
-    for (wish, _, version) in todo {
-        match session.wait(session.client().set_acl(&wish.path, &wish.acl, version)) {
+    for (change, _, version) in todo {
+        match session.wait(session.client().set_acl(&change.path, &change.acl, version)) {
             Ok(_) => done.set += 1,
-            Err(ClientError::Refused { code, .. }) => leave(wish, &format!("the server says {code:?}"), done),
+            Err(ClientError::Refused { code, .. }) => {
+                leave(change, &format!("the server says {code:?}"), done)
+            }
             Err(e) => return Err(e.into()),
         }
     }
     Ok(())
 }
 
-fn why_not(wish: &Wish, now: &[Acl]) -> Option<&'static str> {
+fn why_not(change: &AclChange, now: &[Acl]) -> Option<&'static str> {
     if now.iter().any(|a| is_masked(&a.id.scheme, &a.id.id)) {
         return Some("its digests are masked: log in as somebody with ADMIN");
     }
-    let expected = wish.was.as_ref().is_none_or(|was| was[..] == *now);
+    let expected = change.was.as_ref().is_none_or(|was| was[..] == *now);
     if expected { None } else { Some("it has another ACL than the plan expects") }
 }
 
-fn leave(wish: &Wish, why: &str, done: &mut Done) {
+fn leave(change: &AclChange, why: &str, done: &mut Done) {
     done.left += 1;
-    println!("{}: left as it is: {why}", wish.path.escape_debug());
+    println!("{}: left as it is: {why}", change.path.escape_debug());
 }
 
 /// The file that takes everything back.
@@ -142,9 +149,10 @@ impl Undo {
         Ok(Undo { file, path: path.to_owned() })
     }
 
-    fn keep(&mut self, todo: &[(&Wish, Vec<Acl>, i32)]) -> Result<(), Fault> {
-        let back = |(wish, now, _): &(&Wish, Vec<Acl>, i32)| {
-            let back = Wish { path: wish.path.clone(), acl: now.clone(), was: Some(wish.acl.clone()) };
+    fn keep(&mut self, todo: &[(&AclChange, Vec<Acl>, i32)]) -> Result<(), Fault> {
+        let back = |(change, now, _): &(&AclChange, Vec<Acl>, i32)| {
+            let back =
+                AclChange { path: change.path.clone(), acl: now.clone(), was: Some(change.acl.clone()) };
             back.to_line() + "\n"
         };
         let text: String = todo.iter().map(back).collect();

@@ -5,7 +5,7 @@
 //! * Every znode is looked at; what may not be read is counted and said.
 //! * Memory is the counts, a few examples and the identities.
 
-use super::plan::{Wish, shown, somebody_rules};
+use super::plan::{AclChange, shown, somebody_rules};
 use crate::auth::{DigestAlgorithm, Providers};
 use crate::cli::fault::{Fault, plain};
 use crate::cli::tree_args::TreeArgs;
@@ -181,9 +181,10 @@ impl Look {
             && !ephemeral
             && let (Some(plan), Some(owner)) = (&mut self.plan, &self.owner)
         {
-            let wish = Wish { path: path.to_owned(), acl: closed(acl, owner), was: Some(acl.to_vec()) };
+            let change =
+                AclChange { path: path.to_owned(), acl: closed(acl, owner), was: Some(acl.to_vec()) };
             self.planned += 1;
-            writeln!(plan, "{}", wish.to_line())?;
+            writeln!(plan, "{}", change.to_line())?;
         }
         Ok(())
     }

@@ -39,7 +39,7 @@ pub struct Line {
 
 /// A znode and what shall become of it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Wish {
+pub struct AclChange {
     /// The znode.
     pub path: String,
     /// The ACL it shall have.
@@ -48,7 +48,7 @@ pub struct Wish {
     pub was: Option<Vec<Acl>>,
 }
 
-impl Wish {
+impl AclChange {
     /// Its line of a plan.
     pub fn to_line(&self) -> String {
         let line =
@@ -57,14 +57,14 @@ impl Wish {
         serde_json::to_string(&line).unwrap_or_default()
     }
 
-    fn of(line: Line) -> Result<Wish, String> {
+    fn of(line: Line) -> Result<AclChange, String> {
         path::validate(&line.path).map_err(|e| format!("the path is none of a znode: {e:?}"))?;
         let acl = entries(&line.acl)?;
         line.acl.iter().try_for_each(|entry| scheme(&entry.scheme))?;
         if acl.is_empty() {
             return Err("the ACL is empty, which would allow everybody everything".to_owned());
         }
-        Ok(Wish { path: line.path, acl, was: line.was.as_deref().map(entries).transpose()? })
+        Ok(AclChange { path: line.path, acl, was: line.was.as_deref().map(entries).transpose()? })
     }
 }
 
@@ -136,8 +136,8 @@ fn open(file: &Path) -> Result<impl BufRead, Fault> {
 }
 
 /// Reads a plan whole.
-pub fn read(file: &Path) -> Result<Vec<Wish>, Fault> {
-    let (mut wishes, mut seen) = (Vec::new(), HashSet::new());
+pub fn read(file: &Path) -> Result<Vec<AclChange>, Fault> {
+    let (mut changes, mut seen) = (Vec::new(), HashSet::new());
     for (i, text) in open(file)?.lines().enumerate() {
         let wrong = |what: String| {
             Fault::Usage(format!("{}, line {}: {what}; nothing was changed", file.display(), i + 1))
@@ -154,13 +154,13 @@ pub fn read(file: &Path) -> Result<Vec<Wish>, Fault> {
         }
         let line: Line = serde_json::from_str(&text)
             .map_err(|e| wrong(format!("{e} (each line is one JSON object, whole)")))?;
-        let wish = Wish::of(line).map_err(wrong)?;
-        if !seen.insert(wish.path.clone()) {
-            return Err(wrong(format!("{} comes twice", plain(&wish.path))));
+        let change = AclChange::of(line).map_err(wrong)?;
+        if !seen.insert(change.path.clone()) {
+            return Err(wrong(format!("{} comes twice", plain(&change.path))));
         }
-        wishes.push(wish);
+        changes.push(change);
     }
-    Ok(wishes)
+    Ok(changes)
 }
 
 /// An entry for people; digests without their hash.
@@ -183,13 +183,13 @@ mod tests {
     fn a_plan_is_read_as_it_was_written() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("plan");
-        let wish = Wish {
+        let change = AclChange {
             path: "/a \"b\"".into(),
             acl: vec![Acl { perms: 31, id: Id::new("x509", "CN=a,O=b:c") }, Acl::read_only()],
             was: Some(vec![Acl::open()]),
         };
-        std::fs::write(&file, format!("# what\n\n{}\n", wish.to_line())).unwrap();
-        assert_eq!(read(&file).unwrap(), std::slice::from_ref(&wish));
+        std::fs::write(&file, format!("# what\n\n{}\n", change.to_line())).unwrap();
+        assert_eq!(read(&file).unwrap(), std::slice::from_ref(&change));
         for bad in [
             "{}",
             r#"{"path":"a","acl":[{"scheme":"world","id":"anyone","perms":"r"}]}"#,
@@ -197,7 +197,7 @@ mod tests {
             r#"{"path":"/a","acl":[{"scheme":"world","id":"anyone","perms":"z"}]}"#,
             r#"{"path":"/a","acl":[{"scheme":"digest","id":"bob:x","perms":"r"}]}"#,
             r#"{"path":"/a","acl":[{"scheme":"world","id":"anyone","perms":"r"}],"version":1}"#,
-            &format!("{0}\n{0}", wish.to_line()),
+            &format!("{0}\n{0}", change.to_line()),
         ] {
             std::fs::write(&file, bad).unwrap();
             assert!(matches!(read(&file), Err(Fault::Usage(_))), "{bad}");
@@ -208,7 +208,7 @@ mod tests {
     fn schemes_are_judged_before_anything_is_set() {
         let of = |scheme: &str| {
             let entry = EntryText { scheme: scheme.into(), id: "app".into(), perms: "r".into() };
-            Wish::of(Line { path: "/a".into(), acl: vec![entry], was: None })
+            AclChange::of(Line { path: "/a".into(), acl: vec![entry], was: None })
         };
         assert!(of("sasl").is_ok() && of("mykdc").is_ok(), "a provider of one's own has its own name");
         for (typed, cure) in
@@ -222,10 +222,10 @@ mod tests {
     fn a_plan_may_have_been_through_an_editor() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("plan");
-        let wish = Wish { path: "/a".into(), acl: vec![Acl::read_only()], was: None };
-        let text = format!("\u{feff}{}\r\n", wish.to_line());
+        let change = AclChange { path: "/a".into(), acl: vec![Acl::read_only()], was: None };
+        let text = format!("\u{feff}{}\r\n", change.to_line());
         std::fs::write(&file, &text).unwrap();
-        assert_eq!(read(&file).unwrap(), [wish]);
+        assert_eq!(read(&file).unwrap(), [change]);
         let told = |bytes: &[u8]| {
             std::fs::write(&file, bytes).unwrap();
             read(&file).unwrap_err().to_string()

@@ -40,17 +40,17 @@ use crate::tls::X509Identity;
 const SECURE_FOR: &str = "max-age=86400; includeSubDomains";
 
 /// What the connections of a port share.
-pub(super) struct Door {
+pub(super) struct PortContext {
     pub site: Arc<dyn Site>,
     idle: Duration,
     turns: Arc<Semaphore>,
     large: Arc<Semaphore>,
 }
 
-impl Door {
-    pub fn new(site: Arc<dyn Site>, idle: Duration) -> Door {
+impl PortContext {
+    pub fn new(site: Arc<dyn Site>, idle: Duration) -> PortContext {
         let (turns, large) = (Semaphore::new(HTTP_ANSWERS), Semaphore::new(HTTP_LARGE_ANSWERS));
-        Door { site, idle, turns: Arc::new(turns), large: Arc::new(large) }
+        PortContext { site, idle, turns: Arc::new(turns), large: Arc::new(large) }
     }
 }
 
@@ -62,17 +62,21 @@ struct Caller {
 }
 
 /// Answers the requests of a connection; `tls` holds the identity of a TLS connection.
-pub(super) async fn run<S>(stream: S, peer: SocketAddr, tls: Option<Option<X509Identity>>, door: Arc<Door>)
-where
+pub(super) async fn run<S>(
+    stream: S,
+    peer: SocketAddr,
+    tls: Option<Option<X509Identity>>,
+    context: Arc<PortContext>,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let pace = Arc::new(Pace::new(door.idle));
+    let pace = Arc::new(Pace::new(context.idle));
     let caller = Arc::new(Caller { peer, secure: tls.is_some(), certificate: tls.flatten() });
     let service = {
         let pace = Arc::clone(&pace);
         service_fn(move |request| {
-            let (door, caller, pace) = (Arc::clone(&door), Arc::clone(&caller), Arc::clone(&pace));
-            async move { Ok::<_, Infallible>(answer(request, &door, &caller, pace).await) }
+            let (context, caller, pace) = (Arc::clone(&context), Arc::clone(&caller), Arc::clone(&pace));
+            async move { Ok::<_, Infallible>(answer(request, &context, &caller, pace).await) }
         })
     };
     let mut builder = http1::Builder::new();
@@ -94,15 +98,15 @@ where
 
 async fn answer(
     request: Request<Incoming>,
-    door: &Arc<Door>,
+    context: &Arc<PortContext>,
     caller: &Caller,
     pace: Arc<Pace>,
 ) -> Response<Answer> {
     let is_head = request.method() == Method::HEAD;
-    let reply = match take(request, door, caller, &pace).await {
+    let reply = match take(request, context, caller, &pace).await {
         Ok(reply) | Err(reply) => reply,
     };
-    let mut response = respond(reply, is_head, door, pace);
+    let mut response = respond(reply, is_head, context, pace);
     if caller.secure {
         response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, HeaderValue::from_static(SECURE_FOR));
     }
@@ -112,7 +116,7 @@ async fn answer(
 /// The reply to a request; as an error where the site was not asked.
 async fn take(
     request: Request<Incoming>,
-    door: &Arc<Door>,
+    context: &Arc<PortContext>,
     caller: &Caller,
     pace: &Pace,
 ) -> Result<Reply, Reply> {
@@ -120,11 +124,11 @@ async fn take(
     let uri = &head.uri;
     let target = target::read(uri.path(), uri.query());
     let target = target.map_err(|what| Reply::text(StatusCode::BAD_REQUEST, format!("{what}\n")))?;
-    if let Some(reply) = door.site.at_once(&head.method, &target.path) {
+    if let Some(reply) = context.site.at_once(&head.method, &target.path) {
         pace.asked(false);
         return Ok(reply);
     }
-    let taken = door.site.taken(&head.method, &target.path);
+    let taken = context.site.taken(&head.method, &target.path);
     pace.asked(taken == Taken::Streamed);
     let (body, pump) = match taken {
         Taken::Whole => (Body::whole(whole(incoming).await?), None),
@@ -144,10 +148,10 @@ async fn take(
         secure: caller.secure,
         certificate: caller.certificate.clone(),
     };
-    let turn = Arc::clone(&door.turns).acquire_owned();
+    let turn = Arc::clone(&context.turns).acquire_owned();
     let turn = tokio::time::timeout(Duration::from_millis(HTTP_TURN_MS), turn).await;
     let Ok(Ok(turn)) = turn else { return Err(busy()) };
-    let site = Arc::clone(&door.site);
+    let site = Arc::clone(&context.site);
     let mut work = tokio::task::spawn_blocking(move || {
         let _turn = turn;
         site.answer(asked)
@@ -221,13 +225,13 @@ async fn pump(mut incoming: Incoming, asked: oneshot::Receiver<()>, parts: mpsc:
     }
 }
 
-fn respond(reply: Reply, is_head: bool, door: &Door, pace: Arc<Pace>) -> Response<Answer> {
+fn respond(reply: Reply, is_head: bool, context: &PortContext, pace: Arc<Pace>) -> Response<Answer> {
     let mut reply = reply;
     let mut large = None;
     if let ReplyBody::Bytes(bytes) = &reply.body
         && bytes.len() >= HTTP_LARGE
     {
-        match Arc::clone(&door.large).try_acquire_owned() {
+        match Arc::clone(&context.large).try_acquire_owned() {
             Ok(permit) => large = Some(permit),
             Err(_) => reply = busy(),
         }

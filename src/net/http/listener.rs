@@ -17,7 +17,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tracing::debug;
 
 use super::Site;
-use super::connection::{Door, run};
+use super::connection::{PortContext, run};
 use crate::limits::{ACCEPT_PAUSE_MS, HTTP_CONNECTIONS, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_MS};
 use crate::net::listener::{ListenAddress, bind};
 use crate::tls::ServerTls;
@@ -70,20 +70,20 @@ impl HttpListener {
 pub fn serve(listener: HttpListener, site: Arc<dyn Site>) -> io::Result<JoinHandle<()>> {
     let HttpListener { listener, wire, idle } = listener;
     let listener = TcpListener::from_std(listener)?;
-    Ok(tokio::spawn(accept(listener, wire, Arc::new(Door::new(site, idle)))))
+    Ok(tokio::spawn(accept(listener, wire, Arc::new(PortContext::new(site, idle)))))
 }
 
-async fn accept(listener: TcpListener, wire: HttpWire, door: Arc<Door>) {
+async fn accept(listener: TcpListener, wire: HttpWire, context: Arc<PortContext>) {
     let mut connections = JoinSet::new();
-    let places = Arc::new(Places::default());
+    let limiter = Arc::new(ConnectionLimiter::default());
     loop {
         tokio::select! {
             biased;
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
-                Ok((stream, peer)) => match Places::take(&places, peer.ip().to_canonical()) {
-                    Some(place) => {
-                        connections.spawn(greet(stream, peer, wire.clone(), Arc::clone(&door), place));
+                Ok((stream, peer)) => match ConnectionLimiter::take(&limiter, peer.ip().to_canonical()) {
+                    Some(permit) => {
+                        connections.spawn(greet(stream, peer, wire.clone(), Arc::clone(&context), permit));
                     }
                     None => debug!(%peer, "an HTTP connection is refused: there are too many"),
                 },
@@ -97,7 +97,13 @@ async fn accept(listener: TcpListener, wire: HttpWire, door: Arc<Door>) {
 }
 
 /// Handshake where there is one, then requests.
-async fn greet(stream: TcpStream, peer: SocketAddr, wire: HttpWire, door: Arc<Door>, _place: Place) {
+async fn greet(
+    stream: TcpStream,
+    peer: SocketAddr,
+    wire: HttpWire,
+    context: Arc<PortContext>,
+    _permit: Permit,
+) {
     // Without it the connection works too.
     let _ = stream.set_nodelay(true);
     let tls = match wire {
@@ -106,36 +112,36 @@ async fn greet(stream: TcpStream, peer: SocketAddr, wire: HttpWire, door: Arc<Do
         HttpWire::Either(tls) => match detect_within(&stream, Duration::from_millis(HTTP_HEAD_MS)).await {
             Ok(Speaks::Tls) => Some(tls),
             Ok(Speaks::Plain) => {
-                door.site.came_plain();
+                context.site.came_plain();
                 None
             }
             Err(_) => return,
         },
     };
-    let Some(tls) = tls else { return run(stream, peer, None, door).await };
+    let Some(tls) = tls else { return run(stream, peer, None, context).await };
     match tls.accept(stream, peer.ip().to_canonical()).await {
-        Ok((stream, certificate)) => run(stream, peer, Some(certificate), door).await,
+        Ok((stream, certificate)) => run(stream, peer, Some(certificate), context).await,
         Err(refusal) => {
             debug!(%peer, reason = %refusal.reason, "an HTTPS handshake is refused");
-            door.site.tls_refused(peer, &refusal);
+            context.site.tls_refused(peer, &refusal);
         }
     }
 }
 
 /// Who is connected from where.
 #[derive(Debug, Default)]
-struct Places(Mutex<(usize, HashMap<IpAddr, usize>)>);
+struct ConnectionLimiter(Mutex<(usize, HashMap<IpAddr, usize>)>);
 
 /// A connection's place, given back when it ends.
 #[derive(Debug)]
-struct Place {
-    places: Arc<Places>,
+struct Permit {
+    limiter: Arc<ConnectionLimiter>,
     from: IpAddr,
 }
 
-impl Places {
-    fn take(places: &Arc<Places>, from: IpAddr) -> Option<Place> {
-        let mut inner = places.0.lock();
+impl ConnectionLimiter {
+    fn take(limiter: &Arc<ConnectionLimiter>, from: IpAddr) -> Option<Permit> {
+        let mut inner = limiter.0.lock();
         let of_address = inner.1.get(&from).copied().unwrap_or(0);
         if inner.0 >= HTTP_CONNECTIONS || of_address >= HTTP_CONNECTIONS_PER_ADDRESS {
             return None;
@@ -143,13 +149,13 @@ impl Places {
         inner.0 += 1;
         inner.1.insert(from, of_address + 1);
         drop(inner);
-        Some(Place { places: Arc::clone(places), from })
+        Some(Permit { limiter: Arc::clone(limiter), from })
     }
 }
 
-impl Drop for Place {
+impl Drop for Permit {
     fn drop(&mut self) {
-        let mut inner = self.places.0.lock();
+        let mut inner = self.limiter.0.lock();
         inner.0 -= 1;
         match inner.1.get_mut(&self.from) {
             Some(n) if *n > 1 => *n -= 1,

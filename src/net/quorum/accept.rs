@@ -42,16 +42,16 @@ pub fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, String> {
 
 /// Opens the port, or closes it.
 pub fn open(shared: &Arc<Shared>, port: Port, wanted: bool) -> Result<(), String> {
-    let mut door = shared.doors.of(port).lock();
+    let mut listener = shared.listeners.of(port).lock();
     if !wanted {
-        door.open.drain(..).for_each(|task| task.abort());
+        listener.open.drain(..).for_each(|task| task.abort());
         return Ok(());
     }
-    if !door.open.is_empty() {
+    if !listener.open.is_empty() {
         return Ok(());
     }
-    let sockets = match std::mem::take(&mut door.reserved) {
-        none if none.is_empty() => reserve(&door.listen)?,
+    let sockets = match std::mem::take(&mut listener.reserved) {
+        none if none.is_empty() => reserve(&listener.listen)?,
         reserved => reserved,
     };
     let mut failures = Vec::new();
@@ -63,11 +63,11 @@ pub fn open(shared: &Arc<Shared>, port: Port, wanted: bool) -> Result<(), String
             async move { incoming(&me, port, stream, from).await }
         };
         match shared.acceptor.open(socket, greet) {
-            Ok(task) => door.open.push(task),
+            Ok(task) => listener.open.push(task),
             Err(e) => failures.push(format!("cannot listen on {at}: {e}")),
         }
     }
-    if door.open.is_empty() {
+    if listener.open.is_empty() {
         return Err(failures.join("; "));
     }
     failures.iter().for_each(|why| warn!("{why}"));
@@ -76,15 +76,15 @@ pub fn open(shared: &Arc<Shared>, port: Port, wanted: bool) -> Result<(), String
 
 /// The port is here from its next opening on: the role in which it is open ends when its server line changes.
 pub fn move_to(shared: &Shared, port: Port, listen: Vec<PeerAddress>) {
-    let mut door = shared.doors.of(port).lock();
-    if door.listen == listen {
+    let mut listener = shared.listeners.of(port).lock();
+    if listener.listen == listen {
         return;
     }
-    door.reserved.clear();
-    door.listen = listen;
+    listener.reserved.clear();
+    listener.listen = listen;
     if port == Port::Quorum {
-        match reserve(&door.listen) {
-            Ok(reserved) => door.reserved = reserved,
+        match reserve(&listener.listen) {
+            Ok(reserved) => listener.reserved = reserved,
             Err(why) => error!("{why}; it is tried again when this member leads"),
         }
     }

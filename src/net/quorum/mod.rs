@@ -73,20 +73,20 @@ pub enum Port {
 
 /// The listening side of a port: where, and whether reserved or open.
 #[derive(Default)]
-struct Door {
+struct Listener {
     listen: Vec<PeerAddress>,
     reserved: Vec<Reserved>,
     open: Vec<AbortHandle>,
 }
 
 /// Both ports.
-struct Doors {
-    quorum: Mutex<Door>,
-    observers: Mutex<Door>,
+struct Listeners {
+    quorum: Mutex<Listener>,
+    observers: Mutex<Listener>,
 }
 
-impl Doors {
-    fn of(&self, port: Port) -> &Mutex<Door> {
+impl Listeners {
+    fn of(&self, port: Port) -> &Mutex<Listener> {
         match port {
             Port::Quorum => &self.quorum,
             Port::Observers => &self.observers,
@@ -102,7 +102,7 @@ struct Shared {
     events: LinkEvents,
     ensembles: RwLock<Vec<Arc<Ensemble>>>,
     links: Mutex<BTreeMap<LinkId, Link>>,
-    doors: Doors,
+    listeners: Listeners,
     accepted: AtomicU64,
     /// Of all links to learners in the other site.
     bandwidth: Option<Arc<Bandwidth>>,
@@ -181,9 +181,12 @@ impl Links {
         events: LinkEvents,
         metrics: Arc<Metrics>,
     ) -> Result<Links, String> {
-        let doors = Doors {
-            observers: Mutex::new(Door { listen: config.observers_at(&config.listen), ..Door::default() }),
-            quorum: Mutex::new(Door {
+        let listeners = Listeners {
+            observers: Mutex::new(Listener {
+                listen: config.observers_at(&config.listen),
+                ..Listener::default()
+            }),
+            quorum: Mutex::new(Listener {
                 reserved: accept::reserve(&config.listen)?,
                 listen: config.listen.clone(),
                 open: Vec::new(),
@@ -197,7 +200,7 @@ impl Links {
             events,
             ensembles: RwLock::default(),
             links: Mutex::default(),
-            doors,
+            listeners,
             accepted: AtomicU64::new(2),
             held: watch::Sender::new(None),
             acceptor: Arc::new(PeerAcceptor::new("quorum", LINK_THREADS)?),
@@ -253,7 +256,7 @@ impl Links {
         match outbox.push(out) {
             Err(why) => self.shared.over(link, why),
             Ok(()) if links <= LINKS_ON_THE_SPOT && send::on_the_spot(&outbox) => {}
-            Ok(()) => outbox.rouse(),
+            Ok(()) => outbox.notify(),
         }
     }
 

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::send::{Exit, Half};
+use super::send::{Half, IdleSender};
 use super::types::{Chunks, LinkOut};
 use crate::limits::{LINK_MARK_EVERY, LINK_OUTBOX_BYTES};
 use crate::metrics::Metrics;
@@ -22,8 +22,7 @@ use crate::types::ServerId;
 /// The queue of one link.
 #[derive(Default)]
 pub struct Outbox {
-    /// The way out of what waits.
-    pub exit: Exit,
+    pub idle_sender: IdleSender,
     state: Mutex<State>,
     filled: Notify,
     meter: Option<Meter>,
@@ -89,7 +88,7 @@ impl Outbox {
         Outbox { meter, state: Mutex::new(state), ..Outbox::default() }
     }
 
-    /// Puts something in. It leaves when the link's task is roused, or by [`Outbox::take_little`].
+    /// Puts something in. It leaves when the link's task is notified, or by [`Outbox::take_little`].
     ///
     /// # Errors
     ///
@@ -116,18 +115,18 @@ impl Outbox {
     }
 
     /// Lets the link's task look at what waits.
-    pub fn rouse(&self) {
+    pub fn notify(&self) {
         self.filled.notify_one();
     }
 
-    /// Waits until the link's task was roused since the last time.
-    pub async fn roused(&self) {
+    /// Waits until the link's task was notified since the last time.
+    pub async fn notified(&self) {
         self.filled.notified().await;
     }
 
     /// The connection stands: what was put in can leave.
     pub fn connected(&self, half: Half) {
-        self.exit.open(half);
+        self.idle_sender.open(half);
         self.state.lock().connected = true;
     }
 
@@ -137,7 +136,7 @@ impl Outbox {
         state.hung_up = true;
         let connected = state.connected;
         drop(state);
-        self.rouse();
+        self.notify();
         connected
     }
 

@@ -7,7 +7,7 @@
 //!
 //! * Whoever takes something out of the outbox has the sending half in hand, until the connection has the bytes: they
 //!   leave in order.
-//! * What the connection did not take on the spot is sent first by the task, which is roused for it.
+//! * What the connection did not take on the spot is sent first by the task, which is notified for it.
 //! * Small packets leave together, in one write; large ones are not copied.
 //! * A stream is made on a thread that may block, piece by piece, never ahead of what the other end takes.
 
@@ -35,11 +35,11 @@ pub type Half = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// Where the sending half of a link rests while its task has nothing to do.
 #[derive(Default)]
-pub struct Exit {
+pub struct IdleSender {
     resting: Mutex<Option<Sender>>,
 }
 
-impl Exit {
+impl IdleSender {
     /// The connection stands.
     pub fn open(&self, half: Half) {
         *self.resting.lock() = Some(Sender { half, buffer: BytesMut::new(), told: Instant::now() });
@@ -48,7 +48,7 @@ impl Exit {
 
 /// Sends what waits in `outbox` on the calling thread; false if the link's task has to.
 pub fn on_the_spot(outbox: &Outbox) -> bool {
-    let mut resting = outbox.exit.resting.lock();
+    let mut resting = outbox.idle_sender.resting.lock();
     let Some(sender) = resting.as_mut().filter(|sender| sender.buffer.is_empty()) else { return false };
     outbox.take_little(LINK_SPOT_BYTES).is_some_and(|packets| sender.at_once(&packets))
 }
@@ -56,12 +56,12 @@ pub fn on_the_spot(outbox: &Outbox) -> bool {
 /// The task of a link: sends until the link ends. `limited`: it has a bandwidth limit.
 pub async fn run(shared: Arc<Shared>, link: LinkId, outbox: Arc<Outbox>, limited: bool) {
     loop {
-        outbox.roused().await;
+        outbox.notified().await;
         // Nobody else takes it away.
-        let Some(mut sender) = outbox.exit.resting.lock().take() else { continue };
+        let Some(mut sender) = outbox.idle_sender.resting.lock().take() else { continue };
         let why = match sender.all(&shared, link, &outbox, limited).await {
             Ok(true) => {
-                *outbox.exit.resting.lock() = Some(sender);
+                *outbox.idle_sender.resting.lock() = Some(sender);
                 continue;
             }
             Ok(false) => "hung up".to_owned(),

@@ -131,12 +131,14 @@ impl Admission<'_> {
             Request::SetData { path, data, version } => self.set_data(path, *data, *version, frame, mark),
             Request::SetAcl { path, acl, version } => self.set_acl(path, std::mem::take(acl), *version, mark),
             Request::Check { path, version } => self.check(path, *version),
-            Request::Reconfig { joining, leaving, members, config_id } => self.reconfig(&reconfig::Wish {
-                joining: joining.as_deref(),
-                leaving: leaving.as_deref(),
-                members: members.as_deref(),
-                config_id: *config_id,
-            }),
+            Request::Reconfig { joining, leaving, members, config_id } => {
+                self.reconfig(&reconfig::ReconfigRequest {
+                    joining: joining.as_deref(),
+                    leaving: leaving.as_deref(),
+                    members: members.as_deref(),
+                    config_id: *config_id,
+                })
+            }
             _ => Err(Code::MarshallingError.into()),
         }
     }

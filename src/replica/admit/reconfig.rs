@@ -41,7 +41,7 @@ pub struct Standing {
 }
 
 /// What a client asks for.
-pub(super) struct Wish<'a> {
+pub(super) struct ReconfigRequest<'a> {
     pub joining: Option<&'a str>,
     pub leaving: Option<&'a str>,
     pub members: Option<&'a str>,
@@ -51,13 +51,13 @@ pub(super) struct Wish<'a> {
 
 impl Admission<'_> {
     /// Admits a reconfiguration. On a standalone server it is refused as ZooKeeper does.
-    pub(super) fn reconfig(&mut self, wish: &Wish<'_>) -> Result<SubTxn, Refusal> {
+    pub(super) fn reconfig(&mut self, request: &ReconfigRequest<'_>) -> Result<SubTxn, Refusal> {
         if !self.config.reconfig_enabled {
             return Err(Code::ReconfigDisabled.into());
         }
         self.check_session()?;
         let standing = self.standing.as_deref().ok_or(Code::Unimplemented)?;
-        let next = Arc::new(Quorum::new(&next(standing, wish, self.zxid)?));
+        let next = Arc::new(Quorum::new(&next(standing, request, self.zxid)?));
         let spot = self.outstanding.spot(CONFIG_PATH);
         let node = self.outstanding.get(&self.store.tree, CONFIG_PATH, spot)?;
         self.require(&node.acl, OpCode::Reconfig)?;
@@ -78,17 +78,17 @@ impl Admission<'_> {
 }
 
 /// The next configuration, or why there is none; in ZooKeeper's order of checks.
-fn next(standing: &Standing, wish: &Wish<'_>, zxid: Zxid) -> Result<Ensemble, Code> {
+fn next(standing: &Standing, request: &ReconfigRequest<'_>, zxid: Zxid) -> Result<Ensemble, Code> {
     let last = standing.last_seen.version();
     if last != standing.active {
         return Err(Code::ReconfigInProgress);
     }
-    if wish.config_id != -1 && wish.config_id != last {
+    if request.config_id != -1 && request.config_id != last {
         return Err(Code::BadVersion);
     }
-    let mut next = match wish.members {
+    let mut next = match request.members {
         Some(members) => whole(standing, members)?,
-        None => step_by_step(standing, wish)?,
+        None => step_by_step(standing, request)?,
     };
     next.version = u64::try_from(zxid.0).map_err(|_| Code::SystemError)?;
     let least = if standing.standalone_enabled { 2 } else { 1 };
@@ -117,17 +117,17 @@ fn whole(standing: &Standing, members: &str) -> Result<Ensemble, Code> {
 }
 
 /// The last configuration without those who leave and with those who join.
-fn step_by_step(standing: &Standing, wish: &Wish<'_>) -> Result<Ensemble, Code> {
+fn step_by_step(standing: &Standing, request: &ReconfigRequest<'_>) -> Result<Ensemble, Code> {
     let mut next = standing.last_seen.ensemble().clone();
     if next.is_hierarchical() {
         return Err(Code::BadArguments);
     }
-    for leaving in words(wish.leaving, ',') {
+    for leaving in words(request.leaving, ',') {
         next.members.remove(&server_number(leaving)?);
     }
     let mut taken = Taken::default();
     next.members.iter().for_each(|(id, member)| taken.add(*id, member));
-    for joiner in words(wish.joining, ',') {
+    for joiner in words(request.joining, ',') {
         let parts: Vec<&str> = words(Some(joiner), '=').collect();
         let [name, value] = parts[..] else { return Err(Code::BadArguments) };
         let id = server_number(name.rsplit_once('.').map_or(name, |(_, number)| number))?;

@@ -5,7 +5,7 @@
 //!    any --storage fails, stop--> Out
 //! ```
 //!
-//! The edge (server or simulator) brings packets, proofs and time, drains [`Member::poll_output`]
+//! The I/O layer (server or simulator) brings packets, proofs and time, drains [`Member::poll_output`]
 //! and carries it out in order.
 //!
 //! # Invariants
@@ -335,7 +335,7 @@ impl Member {
         }
     }
 
-    /// The next wish; packets to one link are joined until all else is drained.
+    /// The next output; packets to one link are joined until all else is drained.
     pub fn poll_output(&mut self) -> Option<MemberOutput> {
         self.outbox.pop()
     }

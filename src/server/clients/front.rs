@@ -198,7 +198,7 @@ impl Front {
         self.serving.get()?.ensemble.as_ref()
     }
 
-    /// The four-letter words, whose trace mask and gate admin commands share.
+    /// The four-letter words, whose trace mask and limiter admin commands share.
     pub fn words(&self) -> &FourLetterWords {
         &self.words
     }

@@ -212,7 +212,7 @@ impl Election {
         }
     }
 
-    /// The next wish.
+    /// The next output.
     pub fn poll_output(&mut self) -> Option<ElectionOutput> {
         self.out.pop_front()
     }

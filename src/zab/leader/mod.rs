@@ -214,7 +214,7 @@ impl Leader {
         self.last_epoch = last;
     }
 
-    /// The next wish.
+    /// The next output.
     pub fn poll_output(&mut self) -> Option<LeaderOutput> {
         if self.out.is_empty() && std::mem::take(&mut self.stale) {
             self.commit_ready();

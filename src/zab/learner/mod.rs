@@ -267,7 +267,7 @@ impl Learner {
         }
     }
 
-    /// The next wish.
+    /// The next output.
     pub fn poll_output(&mut self) -> Option<LearnerOutput> {
         if self.out.is_empty() {
             self.tell_committed();

@@ -13,7 +13,7 @@ use crate::session::Session;
 /// Connections that leave from one loopback address.
 const PER_ADDRESS: usize = 5000;
 /// Threads that open sessions.
-const HANDS: usize = 16;
+const THREADS: usize = 16;
 /// Read buffer of a session that only sees small frames.
 const SMALL: usize = 512;
 /// Descriptors for 100,000 sessions here and in each server.
@@ -52,11 +52,11 @@ pub fn open(
     timeout_ms: i32,
     first: &(dyn Fn(usize, &mut Session) -> io::Result<()> + Sync),
 ) -> io::Result<Vec<Session>> {
-    let share = count.div_ceil(HANDS);
+    let share = count.div_ceil(THREADS);
     let mut all = Vec::with_capacity(count);
     std::thread::scope(|scope| -> io::Result<()> {
-        let hands: Vec<_> = (0..HANDS)
-            .map(|hand| hand * share..count.min((hand + 1) * share))
+        let threads: Vec<_> = (0..THREADS)
+            .map(|thread| thread * share..count.min((thread + 1) * share))
             .map(|numbers| {
                 scope.spawn(move || -> io::Result<Vec<Session>> {
                     let mut sessions = Vec::with_capacity(numbers.len());
@@ -71,8 +71,8 @@ pub fn open(
                 })
             })
             .collect();
-        for hand in hands {
-            all.extend(hand.join().map_err(|_| io::Error::other("a connecting thread panicked"))??);
+        for thread in threads {
+            all.extend(thread.join().map_err(|_| io::Error::other("a connecting thread panicked"))??);
         }
         Ok(())
     })?;

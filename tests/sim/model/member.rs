@@ -50,7 +50,7 @@ pub enum Frame {
 
 /// What a member wants of the world.
 #[derive(Clone, Debug)]
-pub enum Wish {
+pub enum Output {
     Notify(ServerId, Notification),
     /// To the other end of a link.
     Send(LinkId, Frame),
@@ -88,7 +88,7 @@ pub struct Member {
     told: Zxid,
     /// Logged or on its way to the log, in order.
     handed: Vec<Proposal>,
-    pub wishes: VecDeque<Wish>,
+    pub outputs: VecDeque<Output>,
 }
 
 fn durable<T>(value: T) -> Durable<T> {
@@ -116,7 +116,7 @@ impl Member {
             staged: Vec::new(),
             told: Zxid::ZERO,
             handed: Vec::new(),
-            wishes: VecDeque::new(),
+            outputs: VecDeque::new(),
         }
     }
 
@@ -148,7 +148,7 @@ impl Member {
     pub fn crash(&mut self) {
         self.part = Part::Down;
         self.ops.clear();
-        self.wishes.clear();
+        self.outputs.clear();
         self.staged.clear();
         self.vote = None;
         self.told = Zxid::ZERO;
@@ -319,7 +319,7 @@ impl Member {
 
     fn check(&mut self, holds: bool, never: &'static str) {
         if !holds {
-            self.wishes.push_back(Wish::Broken(never));
+            self.outputs.push_back(Output::Broken(never));
         }
     }
 
@@ -328,7 +328,7 @@ impl Member {
         loop {
             if let Some(output) = self.election.poll_output() {
                 match output {
-                    ElectionOutput::Send { to, note } => self.wishes.push_back(Wish::Notify(to, note)),
+                    ElectionOutput::Send { to, note } => self.outputs.push_back(Output::Notify(to, note)),
                     ElectionOutput::Elected { state, vote } => self.elected(state, vote),
                     ElectionOutput::NewerConfig(_) => {}
                 }
@@ -350,14 +350,14 @@ impl Member {
     fn leader_wants(&mut self, output: LeaderOutput) {
         match output {
             LeaderOutput::Send { link, item } => self.tell_learner(link, item),
-            LeaderOutput::Hangup { link, .. } => self.wishes.push_back(Wish::Send(link, Frame::Closed)),
+            LeaderOutput::Hangup { link, .. } => self.outputs.push_back(Output::Send(link, Frame::Closed)),
             LeaderOutput::PersistAccepted(epoch) => self.ops.push_back(Op::Accepted(epoch)),
             LeaderOutput::PersistCurrent(epoch) => self.ops.push_back(Op::Current(epoch)),
             LeaderOutput::FindInLog { link, zxid } => self.ops.push_back(Op::Find { link, zxid }),
             LeaderOutput::Established { epoch } => {
                 self.settle(PeerState::Leading, epoch);
                 self.committed(self.end());
-                self.wishes.push_back(Wish::Established(epoch));
+                self.outputs.push_back(Output::Established(epoch));
             }
             LeaderOutput::Commit(zxid) => self.committed(zxid),
             LeaderOutput::StepDown(_) => self.give_up(),
@@ -385,7 +385,7 @@ impl Member {
         if let Some(Frame::Packet(Packet { kind: PacketKind::LeaderInfo, zxid, .. })) = frames.first() {
             self.check(self.accepted >= zxid.epoch(), super::NEVER[2]);
         }
-        self.wishes.extend(frames.into_iter().map(|frame| Wish::Send(link, frame)));
+        self.outputs.extend(frames.into_iter().map(|frame| Output::Send(link, frame)));
         if let (Part::Leading(leader), true) = (&mut self.part, stream) {
             leader.handle(LeaderInput::Sent { link }, NOW);
         }
@@ -408,7 +408,7 @@ impl Member {
             LearnerOutput::Serve { epoch } => self.settle(PeerState::Following, epoch),
             LearnerOutput::Leave(_) => {
                 if let Part::Following { link: Some(link), .. } = self.part {
-                    self.wishes.push_back(Wish::Send(link, Frame::Closed));
+                    self.outputs.push_back(Output::Send(link, Frame::Closed));
                 }
                 self.give_up();
             }
@@ -428,7 +428,7 @@ impl Member {
         };
         self.check(holds, super::NEVER[2]);
         if let Part::Following { link: Some(link), .. } = self.part {
-            self.wishes.push_back(Wish::Send(link, Frame::Packet(packet)));
+            self.outputs.push_back(Output::Send(link, Frame::Packet(packet)));
         }
     }
 
@@ -443,6 +443,6 @@ impl Member {
         let told = self.told;
         let new = self.handed.iter().filter(|p| p.zxid > told && p.zxid <= upto).cloned().collect();
         self.told = told.max(upto);
-        self.wishes.push_back(Wish::Committed(new));
+        self.outputs.push_back(Output::Committed(new));
     }
 }

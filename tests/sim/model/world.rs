@@ -6,7 +6,7 @@
 //! * Of notifications between two members only the newest is on its way, as a connection keeps it.
 
 use super::NEVER;
-use super::member::{Frame, Member, Part, Wish};
+use super::member::{Frame, Member, Output, Part};
 use oxkeeper::peer::Notification;
 use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
 use oxkeeper::types::{LinkId, ServerId, Zxid};
@@ -236,30 +236,30 @@ impl World {
         };
         act(member);
         let over = matches!(member.part, Part::Settling);
-        let wishes = std::mem::take(&mut member.wishes);
-        for wish in wishes {
-            self.carry(id, wish);
+        let outputs = std::mem::take(&mut member.outputs);
+        for output in outputs {
+            self.carry(id, output);
         }
         if over {
             self.close_all(id);
         }
     }
 
-    fn carry(&mut self, id: ServerId, wish: Wish) {
-        match wish {
-            Wish::Notify(to, note) => {
+    fn carry(&mut self, id: ServerId, output: Output) {
+        match output {
+            Output::Notify(to, note) => {
                 if self.members.get(&to).is_some_and(Member::is_up) {
                     self.notes.insert((id, to), note);
                 }
             }
-            Wish::Send(link, frame) => {
+            Output::Send(link, frame) => {
                 if let Some(link) = self.links.get_mut(&link) {
                     let queue = if link.leader == id { &mut link.to_learner } else { &mut link.to_leader };
                     queue.push_back(frame);
                 }
             }
-            Wish::Established(epoch) => self.established(id, epoch),
-            Wish::Committed(new) => {
+            Output::Established(epoch) => self.established(id, epoch),
+            Output::Committed(new) => {
                 for proposal in new {
                     let before = self.committed.insert(proposal.zxid, proposal.clone());
                     if before.is_some_and(|before| before != proposal) {
@@ -267,7 +267,7 @@ impl World {
                     }
                 }
             }
-            Wish::Broken(never) => self.broken = self.broken.or(Some(never)),
+            Output::Broken(never) => self.broken = self.broken.or(Some(never)),
         }
     }
 

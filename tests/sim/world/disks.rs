@@ -24,7 +24,7 @@ const CHUNK: usize = 8 << 10;
 const LONGEST_SEARCH: u64 = 4 << 20;
 
 impl World {
-    /// A wish for the disk goes to the log thread.
+    /// A disk operation goes to the log thread.
     pub(super) fn hand_over(&mut self, who: Who, op: DiskOp) {
         let page = &mut self.book.pages[who];
         match &op {

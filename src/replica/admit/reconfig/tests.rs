@@ -24,25 +24,25 @@ fn three() -> Standing {
     )
 }
 
-fn steps<'a>(joining: &'a str, leaving: &'a str) -> Wish<'a> {
+fn steps<'a>(joining: &'a str, leaving: &'a str) -> ReconfigRequest<'a> {
     let given = |text: &'a str| Some(text).filter(|t| !t.is_empty());
-    Wish { joining: given(joining), leaving: given(leaving), members: None, config_id: -1 }
+    ReconfigRequest { joining: given(joining), leaving: given(leaving), members: None, config_id: -1 }
 }
 
-fn members(text: &str) -> Wish<'_> {
-    Wish { joining: None, leaving: None, members: Some(text), config_id: -1 }
+fn members(text: &str) -> ReconfigRequest<'_> {
+    ReconfigRequest { joining: None, leaving: None, members: Some(text), config_id: -1 }
 }
 
-fn made(standing: &Standing, wish: &Wish<'_>) -> Result<String, Code> {
-    next(standing, wish, ZXID).map(|e| e.to_string().replace(":participant", ""))
+fn made(standing: &Standing, request: &ReconfigRequest<'_>) -> Result<String, Code> {
+    next(standing, request, ZXID).map(|e| e.to_string().replace(":participant", ""))
 }
 
 #[test]
 fn members_leave_first_and_join_afterwards() {
     let expected = "server.1=a:1:2;0.0.0.0:5\nserver.2=z:1:2;0.0.0.0:5\nserver.4=d:1:2:observer;0.0.0.0:6\n\
                     version=100000009";
-    let wish = steps(" server.4 = d:1:2:observer;6 ,, 2=z:1:2;5", "3, 7");
-    assert_eq!(made(&three(), &wish).as_deref(), Ok(expected));
+    let request = steps(" server.4 = d:1:2:observer;6 ,, 2=z:1:2;5", "3, 7");
+    assert_eq!(made(&three(), &request).as_deref(), Ok(expected));
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn one_at_a_time_and_from_the_version_that_the_client_saw() {
     let mut pending = three();
     pending.active -= 1;
     assert_eq!(made(&pending, &steps("", "3")), Err(Code::ReconfigInProgress));
-    let from = |config_id| Wish { config_id, ..steps("", "3") };
+    let from = |config_id| ReconfigRequest { config_id, ..steps("", "3") };
     assert_eq!(made(&three(), &from(0x1_0000_0001)), Err(Code::BadVersion));
     assert!(made(&three(), &from(0x1_0000_0000)).is_ok());
 }
@@ -82,9 +82,9 @@ fn requests_that_java_refuses_are_refused_with_its_code() {
         (members(""), Code::BadArguments),
         (members("server.1=a:1:2,server.2=b:1:2,group.1=1"), Code::BadArguments),
     ];
-    for (wish, code) in table {
-        let asked = format!("{:?} {:?} {:?}", wish.joining, wish.leaving, wish.members);
-        assert_eq!(made(&three(), &wish), Err(code), "{asked}");
+    for (request, code) in table {
+        let asked = format!("{:?} {:?} {:?}", request.joining, request.leaving, request.members);
+        assert_eq!(made(&three(), &request), Err(code), "{asked}");
     }
 }
 
