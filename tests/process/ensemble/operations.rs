@@ -62,8 +62,14 @@ fn ensemble_ports_move_by_reconfiguration_and_everybody_follows() {
     let _turn = turn();
     need!("ensemble: Kerberos", available());
     let mut loaded = reconfigurable();
+    // Always the same member: the load knows only the first ports, and needs one of them while the leader is down.
+    let id = loaded.follower();
     for _ in 0..rounds(1, 3) {
-        let id = loaded.follower();
+        if loaded.leader() == id {
+            loaded.group.member(id).kill();
+            loaded.progress();
+            loaded.join(id);
+        }
         let member = loaded.group.member(id);
         let before = [member.port(), member.peer_ports()[1]];
         member.take_new_ports();
