@@ -11,7 +11,7 @@ use crate::wire::{self, op};
 fn await_replies(session: &mut Session, mut count: usize) -> io::Result<()> {
     while count > 0 {
         match session.replies.next() {
-            None => _ = session.replies.fill(&mut session.stream)?,
+            None => session.replies.fill(&mut session.stream)?,
             Some(reply) if reply.xid == wire::XID_EVENT => {}
             Some(reply) if reply.err == 0 => count -= 1,
             Some(reply) => {
