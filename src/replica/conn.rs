@@ -194,7 +194,7 @@ pub struct Conn {
     queue: Mutex<Queue>,
     /// Bytes in the queue, for those who only want to know.
     queued: AtomicUsize,
-    wake: Box<dyn Wake>,
+    wake: Arc<dyn Wake>,
     encrypted: AtomicBool,
     phase: AtomicU8,
     touched: AtomicBool,
@@ -217,7 +217,7 @@ impl std::fmt::Debug for Conn {
 
 impl Conn {
     /// A connection that was just accepted. Its first identity is its address.
-    pub fn new(id: ConnId, peer: SocketAddr, secure: bool, now: Now, wake: Box<dyn Wake>) -> Arc<Conn> {
+    pub fn new(id: ConnId, peer: SocketAddr, secure: bool, now: Now, wake: Arc<dyn Wake>) -> Arc<Conn> {
         Arc::new(Conn {
             id,
             peer,

@@ -98,7 +98,7 @@ impl World {
     fn dial(&mut self) -> Arc<Conn> {
         self.next_conn += 1;
         let peer = "127.0.0.1:4000".parse().unwrap();
-        Conn::new(ConnId(self.next_conn), peer, false, self.now, Box::new(NoWake))
+        Conn::new(ConnId(self.next_conn), peer, false, self.now, Arc::new(NoWake))
     }
 
     fn feed(&mut self, conn: &Arc<Conn>, body: &[u8]) -> bool {

@@ -113,7 +113,7 @@ impl Target for Inside {
     fn open(&mut self, who: usize, from: IpAddr) {
         self.dialled += 1;
         let peer = SocketAddr::new(from, 4000);
-        let conn = Conn::new(ConnId(self.dialled), peer, false, self.now, Box::new(NoWake));
+        let conn = Conn::new(ConnId(self.dialled), peer, false, self.now, Arc::new(NoWake));
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,

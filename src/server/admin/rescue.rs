@@ -315,7 +315,7 @@ mod tests {
     async fn rights_end_with_their_time() {
         let server = server();
         let peer = ([127, 0, 0, 1], 1000).into();
-        let conn = Conn::new(ConnId(1), peer, false, clock::now(), Box::new(Nobody));
+        let conn = Conn::new(ConnId(1), peer, false, clock::now(), Arc::new(Nobody));
         let is_super = || conn.identities().iter().any(|id| id.scheme == "super");
         assert!(conn.grant_super() && is_super());
         server.front.metrics.own.rescue_sessions.inc();

@@ -199,7 +199,7 @@ mod tests {
 
     fn conn(id: u64, host: u8) -> Arc<Conn> {
         let peer = ([10, 0, 0, host], 1000).into();
-        Conn::new(ConnId(id), peer, false, Now { mono: at(0), wall_ms: 0 }, Box::new(Nobody))
+        Conn::new(ConnId(id), peer, false, Now { mono: at(0), wall_ms: 0 }, Arc::new(Nobody))
     }
 
     fn at(ms: u64) -> Instant {

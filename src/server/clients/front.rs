@@ -97,15 +97,13 @@ pub struct Front {
 /// Tells the last second of a certificate's validity, Unix time, if there is one.
 type NotAfter = Box<dyn Fn() -> Option<i64> + Send>;
 
-struct WakeTask(Arc<TaskWaker>);
-
-impl Wake for WakeTask {
+impl Wake for TaskWaker {
     fn wake(&self) {
-        self.0.wake();
+        TaskWaker::wake(self);
     }
 
     fn send(&self) {
-        self.0.send();
+        TaskWaker::send(self);
     }
 }
 

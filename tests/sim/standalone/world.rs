@@ -224,7 +224,7 @@ impl World {
     fn dial(&mut self, i: usize) {
         self.next_conn += 1;
         let peer = "10.0.0.1:5000".parse().expect("an address");
-        let conn = Conn::new(ConnId(self.next_conn), peer, false, self.now, Box::new(NoWake));
+        let conn = Conn::new(ConnId(self.next_conn), peer, false, self.now, Arc::new(NoWake));
         let c = &mut self.clients[i];
         c.conn = Some(conn);
         c.connecting = true;

@@ -87,7 +87,7 @@ impl World {
         request.encode(&mut frame);
         for n in 0..self.plan.shape.crowd {
             let now = self.now(who);
-            let conn = Conn::new(ConnId(u64::MAX / 2 + n as u64), peer, false, now, Box::new(NoWake));
+            let conn = Conn::new(ConnId(u64::MAX / 2 + n as u64), peer, false, now, Arc::new(NoWake));
             self.crowd.conns.push(conn.clone());
             self.crowd_sends(&conn, &frame[4..]);
         }

@@ -151,7 +151,7 @@ impl World {
         }
         let peer = "10.1.0.1:5000".parse().expect("an address");
         let now = self.now(who);
-        let conn = Conn::new(ConnId(wire), peer, false, now, Box::new(NoWake));
+        let conn = Conn::new(ConnId(wire), peer, false, now, Arc::new(NoWake));
         if let Some(w) = self.wires.get_mut(&wire) {
             (w.life, w.conn) = (self.machines[who].life, Some(conn.clone()));
         }

@@ -38,7 +38,7 @@ impl Room3 {
 
     fn connect(&mut self, server: i64) -> Client {
         let peer = "127.0.0.1:4000".parse().unwrap();
-        let conn = Conn::new(ConnId(self.now.mono.0), peer, false, self.now, Box::new(NoWake));
+        let conn = Conn::new(ConnId(self.now.mono.0), peer, false, self.now, Arc::new(NoWake));
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,

@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use super::super::handshakes;
-use super::{Front, WakeTask};
+use super::Front;
 use crate::admin::Word;
 use crate::auth::sasl::Refusal;
 use crate::limits::READ_SAMPLE;
@@ -180,7 +180,7 @@ impl Service for Front {
     fn open(&self, id: ConnId, peer: Peer, waker: &Arc<TaskWaker>) -> Arc<Conn> {
         let address = SocketAddr::new(peer.ip, peer.port);
         let now = clock::now();
-        let conn = Conn::new(id, address, peer.secure, now, Box::new(WakeTask(Arc::clone(waker))));
+        let conn = Conn::new(id, address, peer.secure, now, waker.clone());
         if let Some(unauthenticated) = &self.unauthenticated {
             unauthenticated.accepted(&conn, now.mono);
         }

@@ -198,7 +198,7 @@ impl Wake for SlowWake {
 fn a_crowd_is_woken_in_order_over_several_batches_and_before_the_end() {
     let (mut rig, woken) = (Rig::new(), Arc::<Mutex<Vec<u64>>>::default());
     let (crowd, peer) = (0..2 * WOKEN_AT_ONCE as u64, "127.0.0.1:1".parse().expect("an address"));
-    let conn = |n| Conn::new(ConnId(n), peer, false, clock::now(), Box::new(SlowWake(n, Arc::clone(&woken))));
+    let conn = |n| Conn::new(ConnId(n), peer, false, clock::now(), Arc::new(SlowWake(n, Arc::clone(&woken))));
     rig.core.touched.extend(crowd.clone().map(conn));
     rig.inbox.close();
     assert!(!rig.run_once().1 && !rig.core.is_finished());
