@@ -12,7 +12,7 @@ use oxkeeper::zab::leader::Pace;
 #[test]
 fn learners_catch_up_from_the_log() {
     for seed in 0..20 {
-        let mut plan = Plan { pace: Pace { queue: 200, gap: 0 }, ..Plan::of(seed) };
+        let mut plan = Plan { pace: Pace { queue: 200, gap: 0, ..Pace::default() }, ..Plan::of(seed) };
         (plan.shape.window, plan.shape.snap_count) = (5, 20);
         if let Err(what) = run(&plan) {
             panic!("{}", report(&plan, &what));

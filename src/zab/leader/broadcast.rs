@@ -204,7 +204,7 @@ impl Leader {
             };
             self.out.push_back(LeaderOutput::Send { link, item: super::ToLearner::Packet(packet) });
         }
-        self.flow.committed(&proposal);
+        self.flow.committed(&proposal, &self.pace);
         self.window.push(proposal);
         designated.is_none_or(|leader| leader == self.config.me)
     }

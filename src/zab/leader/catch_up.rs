@@ -13,22 +13,31 @@
 
 use super::peers::{Feed, Stage as At};
 use super::{Leader, LeaderOutput, ToLearner};
-use crate::limits::{LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES};
+use crate::limits::{FLOW_CONTROL_BYTES, LARGE_REQUEST, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES};
 use crate::peer::{Packet, PacketKind};
 use crate::types::{Instant, LinkId, Zxid, mutant};
 
-/// How far a learner that joins may lag.
+/// How far a learner may lag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pace {
-    /// Bytes that may wait for its connection; what comes later is read from the log.
+    /// Bytes that may wait for its connection while it joins; what comes later is read from the log.
     pub queue: usize,
     /// So many bytes, written while a stretch of the log was sent, are little: the learner gets the rest at once.
     pub gap: u64,
+    /// Bytes from which a transaction is subject to [flow control](super::flow_control).
+    pub large: usize,
+    /// Bytes of such transactions that a follower may lack before the next one waits for it.
+    pub lag: usize,
 }
 
 impl Default for Pace {
     fn default() -> Pace {
-        Pace { queue: LEARNER_QUEUE_BYTES, gap: LEARNER_GAP_BYTES }
+        Pace {
+            queue: LEARNER_QUEUE_BYTES,
+            gap: LEARNER_GAP_BYTES,
+            large: LARGE_REQUEST,
+            lag: FLOW_CONTROL_BYTES,
+        }
     }
 }
 

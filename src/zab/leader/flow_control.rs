@@ -10,8 +10,8 @@
 //! * An observer, a follower that joins, and one that has stopped acknowledging hold up nobody.
 
 use super::peers::Peer;
-use super::{Leader, Outstanding};
-use crate::limits::{FLOW_CONTROL_BYTES, FLOW_CONTROL_MS, LARGE_REQUEST};
+use super::{Leader, Outstanding, Pace};
+use crate::limits::FLOW_CONTROL_MS;
 use crate::types::{Instant, Zxid};
 use crate::zab::types::Proposal;
 use std::collections::VecDeque;
@@ -21,7 +21,7 @@ const LONGEST_HOLD: Duration = Duration::from_millis(FLOW_CONTROL_MS);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct FlowControl {
-    /// The last large transactions that were committed, with their lengths: [`FLOW_CONTROL_BYTES`] at most.
+    /// The last large transactions that were committed, with their lengths: [`Pace::lag`] at most.
     recent: VecDeque<(Zxid, usize)>,
     bytes: usize,
     /// The large transaction before those. A follower that has not acknowledged it lags.
@@ -31,13 +31,13 @@ pub(super) struct FlowControl {
 }
 
 impl FlowControl {
-    pub fn committed(&mut self, proposal: &Proposal) {
-        if !is_large(proposal) {
+    pub fn committed(&mut self, proposal: &Proposal, pace: &Pace) {
+        if proposal.bytes.len() < pace.large {
             return;
         }
         self.recent.push_back((proposal.zxid, proposal.bytes.len()));
         self.bytes += proposal.bytes.len();
-        while self.bytes > FLOW_CONTROL_BYTES
+        while self.bytes > pace.lag
             && let Some((zxid, length)) = self.recent.pop_front()
         {
             self.bytes -= length;
@@ -50,15 +50,11 @@ impl Leader {
     /// Until when this proposal waits for a follower, if it has to now.
     #[inline]
     pub(super) fn held_until(&self, entry: &Outstanding) -> Option<Instant> {
-        let expected = self.flow.expected.filter(|_| is_large(&entry.proposal))?;
+        let expected = self.flow.expected.filter(|_| entry.proposal.bytes.len() >= self.pace.large)?;
         let works = |peer: &Peer| peer.unacked.is_some_and(|(_, since)| self.now.since(since) < LONGEST_HOLD);
         let lags =
             self.peers.active().any(|(_, peer)| !peer.observer && peer.acked < expected && works(peer));
         let until = entry.proposed_at + LONGEST_HOLD;
         (lags && self.now < until).then_some(until)
     }
-}
-
-fn is_large(proposal: &Proposal) -> bool {
-    proposal.bytes.len() >= LARGE_REQUEST
 }

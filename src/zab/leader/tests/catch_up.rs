@@ -9,7 +9,7 @@ const ENTRY: usize = 36;
 fn writing() -> Rig {
     let mut rig = Rig::serving(&[1, 2, 3]);
     assert_eq!(entry(z(5, 1)).bytes.len(), ENTRY);
-    rig.leader.set_pace(Pace { queue: 2 * ENTRY, gap: 2 * ENTRY as u64 });
+    rig.leader.set_pace(Pace { queue: 2 * ENTRY, gap: 2 * ENTRY as u64, ..Pace::default() });
     rig
 }
 
@@ -107,7 +107,7 @@ fn a_new_configuration_ends_the_connection_of_who_is_behind() {
     let (old, new) = (quorum(&[1, 2, 3], &[], 0x100), quorum(&[1, 2, 3], &[9], 0x500000005));
     let mut rig = Rig::with(Quorums::from(old), |c| c.reconfig = true);
     rig.establish(&[(A, 2)]);
-    rig.leader.set_pace(Pace { queue: 2 * ENTRY, gap: 0 });
+    rig.leader.set_pace(Pace { queue: 2 * ENTRY, gap: 0, ..Pace::default() });
     rig.join(B, PacketKind::FollowerInfo, 3, z(3, 2));
     rig.write(1..=4);
     rig.leader.propose(&reconfiguration(z(5, 5), &new), rig.now);
