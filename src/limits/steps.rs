@@ -5,8 +5,8 @@
 //! * No step takes longer than 10 ms, whatever clients hold or ask for; a sync is the disk's time.
 
 /// How long the core loop handles messages before it hands on what came of them, ms: pings, proposals,
-/// acknowledgements and replies leave in between. Less than half of a step's 10 ms, since one message may take as long.
-pub const CORE_BUDGET_MS: u64 = 4;
+/// acknowledgements and replies leave in between. A small part of a step's 10 ms, since the last message may take several.
+pub const CORE_BUDGET_MS: u64 = 2;
 
 /// Connections that the core wakes between two looks at its budget.
 pub const WOKEN_AT_ONCE: usize = 64;
