@@ -29,16 +29,17 @@ pub struct SnapshotJob<D: Disk> {
 }
 
 impl<D: Disk> SnapshotJob<D> {
-    /// Fixes the point in time and begins the file in `dir`, the `version-2` folder.
+    /// Fixes the point in time and begins the file in `dir`, the `version-2` folder. `None` while the tree is in the
+    /// middle of a multi.
     pub fn begin(
         shared: &Arc<Shared>,
         disk: &D,
         dir: &Path,
         rules: &Rules,
         branch: &Branch,
-    ) -> Result<SnapshotJob<D>> {
+    ) -> Result<Option<SnapshotJob<D>>> {
         let Some(number) = branch.number() else { return Err(replaced()) };
-        let task = shared.begin_snapshot();
+        let Some(task) = shared.begin_snapshot() else { return Ok(None) };
         let mut head = Vec::new();
         task.encode_head(&mut head);
         let zxid = task.zxid();
@@ -51,7 +52,17 @@ impl<D: Disk> SnapshotJob<D> {
             Ok(writer) => {
                 let (shared, branch, buffer) = (shared.clone(), branch.clone(), Vec::new());
                 let (task, writer) = (Some(task), Some(writer));
-                Ok(SnapshotJob { shared, branch, number, task, writer, zxid, digest, last_zxid, buffer })
+                Ok(Some(SnapshotJob {
+                    shared,
+                    branch,
+                    number,
+                    task,
+                    writer,
+                    zxid,
+                    digest,
+                    last_zxid,
+                    buffer,
+                }))
             }
             Err(e) => {
                 shared.end_snapshot(task);

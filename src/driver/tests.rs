@@ -167,7 +167,7 @@ fn sent(zxids: impl IntoIterator<Item = Zxid>) -> (Vec<u8>, Zxid) {
         std::sync::Arc::new(crate::replica::Silent),
     );
     let shared = node.shared();
-    let mut sender = SnapshotSender::new(shared.clone(), shared.begin_snapshot());
+    let mut sender = SnapshotSender::new(shared.clone(), shared.begin_snapshot().unwrap());
     let zxid = sender.zxid();
     let mut bytes = Vec::new();
     while sender.chunk(300, &mut bytes).unwrap() {}
@@ -286,7 +286,7 @@ fn a_snapshot_of_a_history_that_was_cut_meanwhile_gets_no_name() {
     let (branch, dir) = (rig.worker.branch(), dirs().snap());
     let names = || crate::storage::names::snapshots(&rig.disk, &dir).unwrap().len();
     let before = names();
-    let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap();
+    let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap().unwrap();
     while job.step(100).unwrap() {}
     rig.worker.handle(&mut vec![DiskOp::Truncate(Zxid::new(1, 6))]);
     assert!(job.finish().is_err());
@@ -296,7 +296,7 @@ fn a_snapshot_of_a_history_that_was_cut_meanwhile_gets_no_name() {
         "not taken over"
     );
     branch.adopt();
-    let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap();
+    let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap().unwrap();
     while job.step(100).unwrap() {}
     assert!(job.finish().is_ok());
 }

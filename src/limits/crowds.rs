@@ -1,4 +1,4 @@
-//! Sessions, ephemerals and expiry: how much of it is done in one step.
+//! Sessions, ephemerals, multis and expiry: how much of it is done in one step.
 //!
 //! # Invariants
 //!
@@ -7,7 +7,22 @@
 /// Units of work in one step of the replicated state machine: a unit is a znode changed, a connection told, or half a
 /// KiB of data written or answered, some microseconds each. A step takes a few milliseconds; the one transaction that reaches the
 /// bound is finished.
-pub const STEP_WORK: u64 = 2000;
+pub const STEP_WORK: u64 = 1000;
+
+/// Parts of a multi that one step admits, takes back or applies.
+pub const PARTS_AT_ONCE: usize = 1000;
+
+/// Parts of a multi-read, names or half KiB of its answer that cost as much as a part of a multi.
+pub const READS_A_PART: usize = 4;
+
+/// Parts of a failed multi that its one line in the audit names.
+pub const AUDITED_PARTS: usize = 1000;
+
+/// Changes of applied transactions that one step looks up in the watches, or removes from the outstanding ones.
+pub const CHANGES_AT_ONCE: usize = 4096;
+
+/// Bytes of data, written or answered, that cost as much as a change of a znode.
+pub const BYTES_A_UNIT: usize = 512;
 
 /// Closes of sessions that the server itself has proposed and not yet applied; further ones wait, so that a client's
 /// write never stands behind all sessions of a rack that lost its power.

@@ -13,7 +13,8 @@ mod request;
 
 pub use connect::{ConnectRequest, ConnectResponse};
 pub use multi::{
-    MULTI_END, MultiHeader, MultiOp, read_multi, write_multi, write_multi_end, write_multi_header,
+    MULTI_END, MultiCursor, MultiHeader, MultiOp, read_multi, write_multi, write_multi_end,
+    write_multi_header,
 };
 pub use op::OpCode;
 pub use reply::{EventKind, FrameBuilder, ReplyHeader, WatcherEvent, error_reply, event_frame};

@@ -46,23 +46,51 @@ impl MultiHeader {
     }
 }
 
+/// A place among the parts of a multi's record, for those who read them one by one and may pause in between.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MultiCursor {
+    offset: usize,
+    count: usize,
+}
+
+impl MultiCursor {
+    /// The next part, `None` at the end marker. An error is one of the whole request.
+    pub fn next<'a>(&mut self, record: &'a [u8]) -> Result<Option<MultiOp<'a>>, JuteError> {
+        let mut r = Reader::new(&record[self.offset..]);
+        let Some(part) = read_part(&mut r)? else { return Ok(None) };
+        (self.offset, self.count) = (record.len() - r.remaining(), self.count + 1);
+        if self.count > MULTI_OPS {
+            let count = i64::try_from(self.count).unwrap_or(i64::MAX);
+            return Err(JuteError::Value("number of multi parts", count));
+        }
+        Ok(Some(part))
+    }
+
+    /// Does the end marker come next?
+    pub fn is_at_end(&self, record: &[u8]) -> bool {
+        MultiHeader::decode(&mut Reader::new(&record[self.offset..])).is_ok_and(|header| header.done)
+    }
+
+    /// Parts that were read.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Shows `visit` each part of a record, and keeps none; how many there are.
+    pub fn each<'a>(record: &'a [u8], mut visit: impl FnMut(MultiOp<'a>)) -> Result<usize, JuteError> {
+        let mut cursor = MultiCursor::default();
+        while let Some(part) = cursor.next(record)? {
+            visit(part);
+        }
+        Ok(cursor.count)
+    }
+}
+
 /// Reads parts up to the end marker. Op codes outside Java's `MultiOperationRecord`
 /// list are an error of the whole request. A long list is read to its end before room is
 /// made for it.
 pub fn read_multi<'a>(r: &mut Reader<'a>) -> Result<Vec<MultiOp<'a>>, JuteError> {
-    let mut count = 0;
-    if r.remaining() > MULTI_AT_ONCE {
-        let mut probe = r.clone();
-        while read_part(&mut probe)?.is_some() {
-            count += 1;
-            if count > MULTI_OPS {
-                return Err(JuteError::Value(
-                    "number of multi parts",
-                    i64::try_from(count).unwrap_or(i64::MAX),
-                ));
-            }
-        }
-    }
+    let count = if r.remaining() > MULTI_AT_ONCE { MultiCursor::each(r.rest(), drop)? } else { 0 };
     // A part of usual size takes about so many bytes; a wrong guess costs a second allocation.
     let room = if count > 0 { count } else { r.remaining() / USUAL_PART + 1 };
     let mut ops = Vec::with_capacity(room);

@@ -4,6 +4,8 @@
 //!
 //! * A read is answered here only while no earlier request of its connection is under
 //!   way, and all events of the last change are queued; otherwise it follows those through the core.
+//! * A long answer is made by the core, and its connection is not read meanwhile: a client that pipelines such requests
+//!   gets the next answer when it has taken the last one.
 //! * Auth packets are handled at once, as in ZooKeeper: requests behind them already
 //!   have the new identity, requests before them keep the old one.
 //! * While a SASL token is being looked at nothing is taken from its connection.
@@ -13,6 +15,7 @@ use super::ask::{Ask, Holder};
 use super::conn::{Conn, Phase};
 use super::input::{Accepted, Input};
 use super::login;
+use super::long_answer;
 use super::observe::Event;
 use super::pipeline::Request;
 use super::read::{self};
@@ -97,14 +100,19 @@ fn request(
         }
         _ => None,
     };
+    let mut long = false;
     if let Some(op) = served
         && !(op.is_ordered() || throttled || waits || watches.is_some())
         && let Some(store) = shared.store_for_clients()
     {
         let ask = Ask { conn, xid: header.xid, op, record: r.rest(), holder: Holder::Live, received };
-        read::answer(shared, &store, &ask, now.mono);
-        return Accepted::Answered;
+        long = long_answer::is_long(shared, &store, &ask);
+        if !long {
+            read::answer(shared, &store, &ask, now.mono);
+            return Accepted::Answered;
+        }
     }
+    conn.set_long_read(long);
     let weight =
         if served == Some(OpCode::Multi) && body.len() >= LONG_MULTI { LONG_MULTI_WEIGHT } else { 1 };
     shared.begin_flight(conn, body.len() * weight);

@@ -4,21 +4,49 @@
 //!
 //! * What is applied is committed. Both only grow, until a role or a database begins.
 
+use super::long_answer::LongAnswer;
 use super::observe::{Applied, Event, Round, SessionQueue, Work};
-use super::pipeline::Pending;
+use super::pipeline::{Pending, Request};
 use super::shared::Shared;
+use crate::proto::{MultiCursor, OpCode};
 use crate::tree;
 use crate::types::{SessionId, Zxid};
 
-/// A transaction that the tree shows, and that has no reply yet.
-pub(super) struct Unanswered {
+/// A transaction that has left the pipeline.
+pub(super) struct Taken {
     pub pending: Pending,
-    pub applied: tree::Applied,
-    /// Outstanding changes that it has made needless.
-    pub remembered: usize,
     /// On a learner: the session whose queue waited for it, and that queue's figures.
     pub queued: Option<SessionId>,
     pub queue: Option<SessionQueue>,
+}
+
+/// A transaction that the tree shows, and that has no reply yet.
+pub(super) struct Unanswered {
+    pub taken: Taken,
+    pub applied: tree::Applied,
+    /// Outstanding changes that it has made needless.
+    pub remembered: usize,
+}
+
+/// A multi that is applied in portions.
+pub(super) struct LongMulti {
+    pub taken: Taken,
+    /// Parts that are not applied yet.
+    pub left: usize,
+    /// The first of those in the request, for the audit.
+    pub told: MultiCursor,
+}
+
+impl LongMulti {
+    pub fn new(taken: Taken) -> LongMulti {
+        LongMulti { left: taken.pending.parts(), taken, told: MultiCursor::default() }
+    }
+}
+
+/// One request that takes several steps ([`super::long_steps`]).
+pub(super) enum LongWork {
+    Multi(LongMulti),
+    Read { request: Request, op: OpCode, answer: LongAnswer },
 }
 
 #[derive(Default)]
@@ -31,6 +59,9 @@ pub(super) struct AppliedState {
     pub stop: Option<Zxid>,
     /// The last transaction, while notifications of it are left.
     pub unanswered: Option<Box<Unanswered>>,
+    pub long: Option<Box<LongWork>>,
+    /// Waiting reads have their turn before commits, behind the last long read.
+    pub reads_first: bool,
     pub round: Round,
     /// Does anybody want to know of changes? `None`: to be looked up.
     pub has_watchers: Option<bool>,
@@ -47,6 +78,16 @@ impl AppliedState {
 
     pub fn restart(&mut self, last: Zxid) {
         (self.committed, self.last) = (last, last);
+    }
+
+    /// Leaves a request for the next step.
+    pub fn keep(&mut self, long: LongWork) {
+        self.long = Some(Box::new(long));
+    }
+
+    #[inline]
+    pub fn take_long(&mut self) -> Option<LongWork> {
+        self.long.take().map(|long| *long)
     }
 
     pub fn commit(&mut self, upto: Zxid) {

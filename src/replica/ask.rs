@@ -2,8 +2,14 @@
 
 use super::conn::Conn;
 use super::shared::Shared;
+use super::store::Store;
+use crate::auth::rules::rule;
 use crate::auth::{Caller, Identities, any_of};
+use crate::error::Code;
+use crate::jute::Writer;
+use crate::jute::records::write_stat;
 use crate::proto::OpCode;
+use crate::tree::NodeView;
 use crate::types::{Acl, Instant};
 use crate::watch::WatchKind;
 
@@ -43,6 +49,24 @@ pub(super) fn may(shared: &Shared, ask: &Ask<'_>, list: &[Acl], bits: i32) -> bo
         Holder::Live if world_allows(list, bits) => true,
         Holder::Live => any_of(list, bits, Caller { providers, identities: &ask.conn.identities() }),
     }
+}
+
+/// The node, if it exists and its list allows what the rule of the operation asks for.
+pub(super) fn readable<'s>(
+    shared: &Shared,
+    store: &'s Store,
+    ask: &Ask<'_>,
+    path: &str,
+) -> Result<NodeView<'s>, Code> {
+    let node = store.tree.get(path).ok_or(Code::NoNode)?;
+    if may(shared, ask, node.acl(), rule(ask.op).bits()) { Ok(node) } else { Err(Code::NoAuth) }
+}
+
+/// The body of an answer to getData.
+pub(super) fn write_data(node: &NodeView<'_>, out: &mut Vec<u8>) {
+    let mut w = Writer::new(out);
+    w.buffer(node.data());
+    write_stat(&mut w, &node.stat());
 }
 
 /// The common case, decided without touching the connection's identities.

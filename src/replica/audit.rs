@@ -9,14 +9,14 @@
 
 use super::ask::{Ask, Holder};
 use super::conn::Conn;
-use super::pipeline::{Origin, Pending, Request, Source};
+use super::pipeline::{Asked, Origin, Pending, Request, Source};
 use super::shared::Shared;
 use crate::auth::Identities;
 use crate::error::Code;
-use crate::jute::Reader;
-use crate::proto::{CreateKind, EventKind, OpCode, Request as Decoded};
+use crate::limits::AUDITED_PARTS;
+use crate::proto::{CreateKind, EventKind, MultiCursor, MultiOp, OpCode, Request as Decoded};
 use crate::tree::{AclList, Applied, Change, Tree};
-use crate::txn::{SubTxn, Txn, kind};
+use crate::txn::{Record, SubTxn, Txn, TxnHeader, kind};
 use crate::types::decision::{Decision, Operation, Outcome, Part, Who};
 use crate::types::{CreateMode, SessionId};
 
@@ -62,7 +62,7 @@ pub(super) fn acl_of(tree: &Tree, txn: &Txn) -> Option<AclList> {
     tree.get(path).map(|node| node.acl().clone())
 }
 
-/// A transaction is in the tree.
+/// A transaction is in the tree. The parts of a multi that was done are told by [`parts_applied`].
 pub(super) fn applied(
     shared: &Shared,
     pending: &Pending,
@@ -70,39 +70,67 @@ pub(super) fn applied(
     changes: &[Change<'_>],
     acl_before: Option<&[crate::types::Acl]>,
 ) {
-    if let Txn::CloseSession { paths } = &pending.record.txn {
+    let Pending { record, source, .. } = pending;
+    if let Txn::CloseSession { paths } = &record.txn {
         let listed = paths.iter().flatten().map(String::as_str);
-        return ephemerals(shared, pending, listed, changes);
+        return ephemerals(shared, &record.header, listed, changes);
     }
-    if let Some(parts) = portion_of_an_end(pending) {
-        return ephemerals(shared, pending, parts.iter().filter_map(deleted), changes);
-    }
-    let origin = match &pending.source {
+    let origin = match source {
         Source::Client(origin) => origin,
-        Source::Own => return own_delete(shared, pending, applied),
+        Source::Own => return own_delete(shared, record, applied),
         // Told where its client is.
         Source::Elsewhere | Source::Queued | Source::Confirms(_) => return,
     };
     let Some(asked) = &origin.asked else { return };
-    let zxid = Some(pending.record.header.zxid);
-    let base = Decision {
-        zxid,
-        ..Decision::new(who(&origin.conn, &asked.identities), operation_of(origin.op), Code::Ok, 0)
-    };
-    let request = Decoded::decode(origin.op, &mut Reader::new(&asked.record)).ok();
-    match (&pending.record.txn, &request) {
-        (Txn::Multi(parts), Some(Decoded::Multi(ops))) => {
-            let ops: Vec<_> = ops.iter().map(|op| &op.request).collect();
-            multi(shared, origin, base, parts, &ops, applied);
-        }
-        (Txn::Error { err }, request) => {
+    let base = base(origin, asked, &record.header);
+    let request = || request_of(origin.op, &asked.record);
+    match &record.txn {
+        Txn::Multi(_) if has_failed(&applied.parts) => failed_multi(shared, origin, base, asked, applied),
+        Txn::Multi(_) => {}
+        Txn::Error { err } => {
             let code = Code::from_number(*err).unwrap_or(Code::SystemError);
-            failed(shared, &origin.conn, base, request.as_ref(), code);
+            failed(shared, &origin.conn, base, request().as_ref(), code);
         }
-        (txn, request) => {
-            done(shared, origin, base, txn, request.as_ref(), applied.code, acl_before);
+        txn => done(shared, origin, base, txn, request().as_ref(), applied.code, acl_before),
+    }
+}
+
+/// The next parts of a multi are in the tree, with these results and changes. `told` is where they begin in the request.
+pub(super) fn parts_applied(
+    shared: &Shared,
+    pending: &Pending,
+    told: &mut MultiCursor,
+    parts: &[SubTxn],
+    results: &[(i32, Applied)],
+    changes: &[Change<'_>],
+) {
+    let header = &pending.record.header;
+    let Some(origin) = pending.origin() else {
+        if is_portion_of_an_end(header, parts) {
+            ephemerals(shared, header, parts.iter().filter_map(deleted), changes);
+        }
+        return;
+    };
+    let Some(asked) = origin.asked.as_ref().filter(|_| !has_failed(results)) else { return };
+    let base = base(origin, asked, header);
+    for (part, (_, result)) in parts.iter().zip(results) {
+        let Ok(Some(MultiOp { request, .. })) = told.next(&asked.record) else { break };
+        let operation = part_operation(&request);
+        if operation != Operation::Check {
+            let base = Decision { operation, mode_in_java: tells_mode(&part.txn, &request), ..base };
+            done(shared, origin, base, &part.txn, Some(&request), result.code, None);
         }
     }
+}
+
+fn base<'a>(origin: &Origin, asked: &'a Asked, header: &TxnHeader) -> Decision<'a> {
+    let who = who(&origin.conn, &asked.identities);
+    Decision { zxid: Some(header.zxid), ..Decision::new(who, operation_of(origin.op), Code::Ok, 0) }
+}
+
+/// All results of a failed multi are errors.
+fn has_failed(results: &[(i32, Applied)]) -> bool {
+    results.first().is_some_and(|(of, _)| *of == kind::ERROR)
 }
 
 /// One write that became a transaction, alone or as a part.
@@ -136,39 +164,23 @@ fn done(
     }
 }
 
-/// A multi: its parts, or the one failure.
-fn multi(
-    shared: &Shared,
-    origin: &Origin,
-    base: Decision<'_>,
-    parts: &[SubTxn],
-    ops: &[&Decoded<'_>],
-    applied: &Applied,
-) {
-    if parts.iter().all(|part| part.kind != kind::ERROR) {
-        for ((part, request), (_, result)) in parts.iter().zip(ops).zip(&applied.parts) {
-            let operation = part_operation(request);
-            let mode_in_java = tells_mode(&part.txn, request);
-            let base = Decision { operation, mode_in_java, ..base };
-            if operation != Operation::Check {
-                done(shared, origin, base, &part.txn, Some(request), result.code, None);
-            }
-        }
-        return;
-    }
-    let codes = applied.parts.iter().map(|(_, result)| result.code);
+/// A failed multi is one decision. It names [`AUDITED_PARTS`] parts at most, up to the one that failed.
+fn failed_multi(shared: &Shared, origin: &Origin, base: Decision<'_>, asked: &Asked, applied: &Applied) {
+    let codes = || applied.parts.iter().map(|(_, result)| result.code);
+    let culprit = codes().enumerate().find(|(_, c)| !matches!(c, Code::Ok | Code::RuntimeInconsistency));
+    let (at, code) = culprit.unwrap_or((0, Code::RuntimeInconsistency));
+    let first = (at + 1).saturating_sub(AUDITED_PARTS);
+    let mut cursor = MultiCursor::default();
+    let ops = std::iter::from_fn(|| cursor.next(&asked.record).ok().flatten());
+    let ops: Vec<_> = ops.zip(codes()).skip(first).take(AUDITED_PARTS).collect();
     let told: Vec<Part<'_>> = ops
         .iter()
-        .zip(codes)
-        .map(|(request, code)| Part {
-            operation: part_operation(request),
-            path: request.path().unwrap_or_default(),
-            code,
+        .map(|(op, code)| Part {
+            operation: part_operation(&op.request),
+            path: op.request.path().unwrap_or_default(),
+            code: *code,
         })
         .collect();
-    let failed =
-        told.iter().map(|part| part.code).find(|c| !matches!(c, Code::Ok | Code::RuntimeInconsistency));
-    let code = failed.unwrap_or(Code::RuntimeInconsistency);
     let decision = Decision { code, outcome: Outcome::of(code), parts: &told, ..base };
     shared.decided(Some(&origin.conn), &decision);
 }
@@ -211,8 +223,12 @@ pub(super) fn refused(shared: &Shared, request: &Request, code: Code) {
     if !op.is_ordered() && !base.is_audited() {
         return;
     }
-    let decoded = Decoded::decode(op, &mut Reader::new(&request.record)).ok();
-    failed(shared, &request.conn, base, decoded.as_ref(), code);
+    failed(shared, &request.conn, base, request_of(op, &request.record).as_ref(), code);
+}
+
+/// What was asked. A multi has no path, mode or ACL of its own, and may be long: it is not read.
+fn request_of(op: OpCode, record: &[u8]) -> Option<Decoded<'_>> {
+    if matches!(op, OpCode::Multi | OpCode::MultiRead) { None } else { Decoded::of_record(op, record) }
 }
 
 /// A read got no answer. Only what was refused is told.
@@ -235,12 +251,12 @@ pub(super) fn refused_read(shared: &Shared, ask: &Ask<'_>, path: &str, code: Cod
 /// transaction names and that were gone before are told as failed (`DataTree.deleteNodes`).
 fn ephemerals<'p>(
     shared: &Shared,
-    pending: &'p Pending,
+    header: &TxnHeader,
     listed: impl Iterator<Item = &'p str>,
     changes: &[Change<'_>],
 ) {
-    let session = Some(SessionId(pending.record.header.client_id));
-    let (operation, zxid) = (Operation::EphemeralDelete, Some(pending.record.header.zxid));
+    let session = Some(SessionId(header.client_id));
+    let (operation, zxid) = (Operation::EphemeralDelete, Some(header.zxid));
     let tell = |path: &str, code| {
         let who = Who { session, ..Who::default() };
         shared.decided(None, &Decision { zxid, ..Decision::new(who, operation, code, 0).at(path) });
@@ -254,13 +270,10 @@ fn ephemerals<'p>(
     gone.for_each(|path| tell(path, Code::Ok));
 }
 
-/// The deletes that a leader made for a session with many ephemerals ([`super::session_end`]): requests of clients
+/// Are these deletes that a leader made for a session with many ephemerals ([`super::session_end`])? Requests of clients
 /// have numbers from 1.
-fn portion_of_an_end(pending: &Pending) -> Option<&[SubTxn]> {
-    let (header, txn) = (&pending.record.header, &pending.record.txn);
-    let Txn::Multi(parts) = txn else { return None };
-    let own = header.client_id != 0 && header.cxid == 0 && !matches!(pending.source, Source::Client(_));
-    (own && parts.iter().all(|part| deleted(part).is_some())).then_some(parts)
+fn is_portion_of_an_end(header: &TxnHeader, parts: &[SubTxn]) -> bool {
+    header.client_id != 0 && header.cxid == 0 && parts.iter().all(|part| deleted(part).is_some())
 }
 
 fn deleted(part: &SubTxn) -> Option<&str> {
@@ -268,9 +281,9 @@ fn deleted(part: &SubTxn) -> Option<&str> {
 }
 
 /// A container or a znode past its time: deleted by the server itself.
-fn own_delete(shared: &Shared, pending: &Pending, applied: &Applied) {
-    if let Txn::Delete { path } = &pending.record.txn {
-        let zxid = Some(pending.record.header.zxid);
+fn own_delete(shared: &Shared, record: &Record, applied: &Applied) {
+    if let Txn::Delete { path } = &record.txn {
+        let zxid = Some(record.header.zxid);
         let decision = Decision::new(Who::default(), Operation::Delete, applied.code, 0).at(path);
         shared.decided(None, &Decision { zxid, ..decision });
     }

@@ -4,9 +4,10 @@
 //! # Invariants
 //!
 //! * A record is the node's state after the last admitted transaction that touched it; it
-//!   goes when that transaction is applied.
+//!   goes when that transaction is applied, or some steps later: until then it says what the tree says.
 //! * [`OutstandingChanges::digest`] is the tree's digest after everything admitted.
-//! * A failed multi leaves no trace: its changes are undone in reverse order.
+//! * A failed multi leaves no trace: its changes are undone in reverse order. No record goes while a multi is open,
+//!   because undoing would bring it back for good.
 //! * A place has a number as long as its path has a change, and `order` names only such places:
 //!   nothing is allocated for a path that comes again and again.
 //! * A [`ChangeSlot`] is good until the next change of its own path, whatever happens to others.
@@ -16,7 +17,7 @@
 //!   its end is applied, and until then they are not there.
 
 use crate::error::Code;
-use crate::limits::CHANGES_KEPT;
+use crate::limits::{CHANGES_AT_ONCE, CHANGES_KEPT};
 use crate::tree::{AclList, NodeId, NodeView, Tree, digest};
 use crate::types::{Owner, StatPersisted, Zxid, mutant};
 use foldhash::fast::FixedState;
@@ -102,6 +103,10 @@ pub(super) struct OutstandingChanges {
     /// Numbers of places without one.
     free: Vec<u32>,
     order: VecDeque<(Zxid, u32)>,
+    /// Entries at the front of `order` whose transactions are applied.
+    needless: usize,
+    /// A multi is being admitted.
+    marked: bool,
     /// Owner fields other than 0 of the changes, and the numbers of their places.
     owned: BTreeSet<(i64, u32)>,
     /// Sessions whose end is under way.
@@ -313,25 +318,27 @@ impl OutstandingChanges {
         }
     }
 
-    /// Begins a multi; it ends with [`OutstandingChanges::keep`] or [`OutstandingChanges::undo`].
+    /// Begins a multi; it ends with [`OutstandingChanges::keep`].
     pub fn mark(&mut self) -> Mark {
+        self.marked = true;
         Mark { digest: self.digest, undo: std::mem::take(&mut self.spare), order: self.order.len() }
     }
 
-    /// The multi since the mark stays.
+    /// Ends a multi: what is not undone stays.
     pub fn keep(&mut self, mut mark: Mark) {
+        self.marked = false;
         mark.undo.clear();
         if mark.undo.capacity() <= CHANGES_KEPT {
             self.spare = mark.undo;
         }
     }
 
-    /// Undoes everything since the mark.
-    pub fn undo(&mut self, mut mark: Mark) {
+    /// Undoes up to `most` changes since the mark; true when none is left.
+    pub fn undo(&mut self, mark: &mut Mark, most: usize) -> bool {
         self.recorded = self.recorded.saturating_sub(self.order.len().saturating_sub(mark.order));
         self.order.truncate(mark.order);
         self.digest = mark.digest;
-        while let Some(undo) = mark.undo.pop() {
+        for undo in mark.undo.drain(mark.undo.len().saturating_sub(most)..).rev() {
             match undo {
                 Undo::Whole(number, Some(before)) => _ = self.set_change(number, Some(before)),
                 Undo::Whole(number, None) => self.leave_place(number),
@@ -346,7 +353,7 @@ impl OutstandingChanges {
                 }
             }
         }
-        self.keep(mark);
+        mark.undo.is_empty()
     }
 
     /// Changes recorded since the last call.
@@ -361,7 +368,7 @@ impl OutstandingChanges {
 
     /// The transaction is applied: the tree itself shows its changes now. How many those were.
     pub fn applied(&mut self, zxid: Zxid) -> usize {
-        let before = self.order.len() + self.going;
+        let going = self.going;
         while let Some((at, session, znodes)) = self.ends.front().copied()
             && at <= zxid
         {
@@ -369,10 +376,27 @@ impl OutstandingChanges {
             self.ended.remove(&session);
             self.going -= znodes;
         }
-        while let Some((at, number)) = self.order.front().copied()
-            && at <= zxid
-        {
-            self.order.pop_front();
+        let changes = self.order.range(self.needless..).take_while(|(at, _)| *at <= zxid).count();
+        self.needless += changes;
+        self.remove_needless();
+        changes + going - self.going
+    }
+
+    /// Are records of applied transactions left that [`OutstandingChanges::remove_needless`] would remove?
+    #[inline]
+    pub fn has_needless(&self) -> bool {
+        self.needless > 0 && !self.marked
+    }
+
+    /// Removes a portion of the records of applied transactions.
+    #[inline]
+    pub fn remove_needless(&mut self) {
+        if !self.has_needless() {
+            return;
+        }
+        for _ in 0..self.needless.min(CHANGES_AT_ONCE) {
+            let Some((at, number)) = self.order.pop_front() else { break };
+            self.needless -= 1;
             let place = self.places.get(number as usize);
             if place.and_then(|p| p.change.as_ref()).is_some_and(|change| change.zxid <= at) {
                 self.leave_place(number);
@@ -383,7 +407,11 @@ impl OutstandingChanges {
             (self.places, self.free) = (Vec::new(), Vec::new());
             (self.by_path, self.order) = (HashTable::new(), VecDeque::new());
         }
-        before - self.order.len() - self.going
+    }
+
+    /// Has the session more than so many ephemerals with a change under way?
+    pub fn has_more_owned(&self, session: i64, than: usize) -> bool {
+        self.owned.range((session, 0)..=(session, u32::MAX)).nth(than).is_some()
     }
 
     /// A session ends with `zxid`. Appends the paths of its ephemerals in the tree that have no change under way, and
@@ -471,7 +499,8 @@ mod tests {
         let untouched = look(&changes, &tree);
         let mut mark = changes.mark();
         set(&mut changes, &tree, 1, 10, Some(&mut mark));
-        changes.undo(mark);
+        assert!(changes.undo(&mut mark, usize::MAX));
+        changes.keep(mark);
         assert_eq!(look(&changes, &tree), untouched);
         assert!(changes.order.is_empty() && changes.by_path.is_empty());
 
@@ -481,7 +510,8 @@ mod tests {
         set(&mut changes, &tree, 2, 20, Some(&mut mark));
         set(&mut changes, &tree, 2, 30, Some(&mut mark));
         assert_eq!(look(&changes, &tree).2, 30);
-        changes.undo(mark);
+        assert!(changes.undo(&mut mark, usize::MAX));
+        changes.keep(mark);
         assert_eq!(look(&changes, &tree), before);
         assert_eq!(changes.applied(Zxid(1)), 1);
         assert_eq!(look(&changes, &tree).0, untouched.0, "the tree itself speaks again");

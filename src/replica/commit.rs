@@ -12,10 +12,10 @@
 //! * A transaction after which the tree differs from its digest is answered by nobody, nor is
 //!   anything after it.
 
-use super::applied_state::Unanswered;
-use super::ask::{Ask, Holder};
+use super::applied_state::{LongMulti, LongWork, Taken, Unanswered};
 use super::audit;
 use super::conn::Phase;
+use super::long_answer::{self, LongAnswer};
 use super::node::Node;
 use super::observe::{Applied, Event, Round, SessionEvent, Work};
 use super::pipeline::{Confirmed, Entry, Pending, Request, Source};
@@ -24,16 +24,15 @@ use super::reply;
 use super::role_state::RoleState;
 use super::shared::Shared;
 use super::store::Store;
-use crate::disk::Durable;
+use super::written::{units, written};
 use crate::error::Code;
-use crate::limits::{APPLY_BATCH, STEP_WORK};
-use crate::proto::{OpCode, error_reply};
+use crate::limits::{APPLY_BATCH, BYTES_A_UNIT, STEP_WORK};
+use crate::proto::{MultiCursor, OpCode, error_reply};
 use crate::session::EXPIRED;
 use crate::tree::Changes;
-use crate::txn::{Record, Txn, kind};
+use crate::txn::{Txn, kind};
 use crate::types::stages::StageTimes;
-use crate::types::{Now, ServerRole, SessionId, Zxid, mutant, path};
-use crate::watch::Watches;
+use crate::types::{Now, ServerRole, SessionId, Zxid};
 use std::sync::atomic::Ordering;
 
 impl Node {
@@ -84,7 +83,13 @@ impl Node {
     /// Has nothing more to be answered in the step that ends at `end`?
     #[inline]
     pub(super) fn is_step_over(&self, end: u64) -> bool {
-        self.work >= end || self.delivery.is_unfinished()
+        self.work >= end || self.is_occupied()
+    }
+
+    /// Is a request begun that must end before anything else is applied or answered here?
+    #[inline]
+    pub(super) fn is_occupied(&self) -> bool {
+        self.delivery.is_unfinished() || self.applied.long.is_some()
     }
 
     fn step(&mut self, now: Now) {
@@ -93,11 +98,10 @@ impl Node {
         if commits {
             self.round_begins(&shared);
         }
-        self.resume_delivery(&shared, now);
-        self.answer_unfinished(&shared, now);
-        let end = self.step_end();
-        while self.work_off(&shared, end, now) {}
-        let unfinished = self.delivery.is_unfinished()
+        self.proposer.outstanding.remove_needless();
+        let end = self.work_on(&shared, now);
+        let unfinished = self.is_occupied()
+            || self.proposer.outstanding.has_needless()
             || matches!(&self.role, RoleState::Learning(learning) if !learning.unfinished.is_empty());
         self.applied.behind =
             !self.digest_state.is_lost() && (unfinished || self.pipeline.is_ready(self.applied.committed()));
@@ -114,6 +118,32 @@ impl Node {
         if self.digest_state.is_lost() {
             self.stop_serving("this server's tree differs from the ensemble's");
         }
+    }
+
+    /// Goes on with what was begun, then with the pipeline. Returns where the step ends.
+    fn work_on(&mut self, shared: &Shared, now: Now) -> u64 {
+        match self.applied.take_long() {
+            // The step ends here: the reply may be long, and a snapshot gets its chance to begin.
+            Some(LongWork::Multi(multi)) => {
+                self.apply_portion(shared, multi, now);
+                return self.work;
+            }
+            Some(LongWork::Read { request, op, answer }) => {
+                self.resume_read(shared, request, op, answer, now);
+                // Commits and other reads go first by turns: either may begin the next long read.
+                self.applied.reads_first ^= !self.is_occupied();
+                if self.applied.reads_first {
+                    self.answer_unfinished(shared, now);
+                }
+            }
+            None => {
+                self.resume_delivery(shared, now);
+                self.answer_unfinished(shared, now);
+            }
+        }
+        let end = self.step_end();
+        while self.work_off(shared, end, now) {}
+        end
     }
 
     /// Tells the next portion of the last transaction's watchers, and replies behind the last one.
@@ -176,31 +206,73 @@ impl Node {
         let header = pending.record.header;
         let queued = matches!(pending.source, Source::Queued).then_some(SessionId(header.client_id));
         let queue = queued.and_then(|session| self.dequeue(shared, store, session, &mut pending, now));
+        if queued.is_some() && matches!(pending.source, Source::Queued) {
+            return self.pipeline.put_back(pending);
+        }
+        let taken = Taken { pending, queued, queue };
+        if self.is_long_multi(&taken.pending) {
+            self.applied.keep(LongWork::Multi(LongMulti::new(taken)));
+        } else {
+            self.apply_whole(shared, store, taken, end, now);
+        }
+    }
+
+    /// Where changes are collected, if anybody wants to know of them.
+    pub(super) fn changes<'t>(&mut self, shared: &Shared) -> Changes<'t> {
         // Whoever begins to watch holds the store for reading: nobody but this thread does meanwhile.
         let has_watchers = *self
             .applied
             .has_watchers
             .get_or_insert_with(|| shared.audited() || !shared.watches.lock().is_empty());
-        let mut changes = if has_watchers { Changes::default() } else { Changes::unheard() };
-        let acl_before =
-            if shared.audited() { audit::acl_of(&store.tree, &pending.record.txn) } else { None };
+        if has_watchers { Changes::default() } else { Changes::unheard() }
+    }
+
+    #[inline]
+    fn apply_whole(&mut self, shared: &Shared, store: &mut Store, taken: Taken, end: u64, now: Now) {
+        let (pending, record) = (&taken.pending, &taken.pending.record);
+        let mut changes = self.changes(shared);
+        let acl_before = if shared.audited() { audit::acl_of(&store.tree, &record.txn) } else { None };
         let before = store.tree.node_count();
-        let applied = store.tree.apply(&header, &pending.record.txn, &mut changes);
-        self.work += units(&pending.record.txn, before.saturating_sub(store.tree.node_count()));
-        let remembered = self.proposer.outstanding.applied(header.zxid);
-        if !self.verify_digest(store, &pending.record) {
+        let applied = store.tree.apply(&record.header, &record.txn, &mut changes);
+        self.work += units(&record.txn, before.saturating_sub(store.tree.node_count()));
+        let remembered = self.proposer.outstanding.applied(record.header.zxid);
+        if !self.verify_digest(store, record) {
             drop(changes);
-            return self.forget_pending(pending);
+            return self.forget_source(taken.pending.source);
         }
         self.work += self.delivery.begin(shared, &changes.all, &mut self.dirty_conns);
         if shared.audited() {
-            audit::applied(shared, &pending, &applied, &changes.all, acl_before.as_deref());
+            if let Txn::Multi(parts) = &record.txn {
+                audit::parts_applied(
+                    shared,
+                    pending,
+                    &mut MultiCursor::default(),
+                    parts,
+                    &applied.parts,
+                    &changes.all,
+                );
+            }
+            audit::applied(shared, pending, &applied, &changes.all, acl_before.as_deref());
         }
         drop(changes);
-        let unanswered = Unanswered { pending, applied, remembered, queued, queue };
+        if applied.code == Code::Ok {
+            written(shared, &record.txn);
+        }
+        self.answer_behind_events(shared, store, Unanswered { taken, applied, remembered }, end, now);
+    }
+
+    #[inline]
+    pub(super) fn answer_behind_events(
+        &mut self,
+        shared: &Shared,
+        store: &mut Store,
+        unanswered: Unanswered,
+        end: u64,
+        now: Now,
+    ) {
         if self.delivery.is_unfinished() {
             // A snapshot may begin before the reply.
-            note_session(store, &unanswered.pending.record);
+            store.note_session(&unanswered.taken.pending.record);
             self.applied.unanswered = Some(Box::new(unanswered));
         } else {
             self.answer(shared, store, unanswered, end, now);
@@ -210,7 +282,7 @@ impl Node {
     /// What follows the events of a transaction: its effects on sessions, its reply, and the reads that waited for it.
     #[inline]
     fn answer(&mut self, shared: &Shared, store: &mut Store, unanswered: Unanswered, end: u64, now: Now) {
-        let Unanswered { mut pending, applied, remembered, queued, mut queue } = unanswered;
+        let Unanswered { taken: Taken { mut pending, queued, mut queue }, applied, remembered } = unanswered;
         let (header, role, own) = (pending.record.header, self.server_role(), pending.origin().is_some());
         if role == ServerRole::Standalone {
             pending.stages.logged = now.mono; // its durability is the commit
@@ -218,6 +290,7 @@ impl Node {
         pending.stages.committed = now.mono;
         pending.stages.applied = now.mono;
         let stages = StageTimes { replied: now.mono, ..pending.stages };
+        let is_long = self.is_long_multi(&pending);
         self.session_effects(store, &pending);
         reply::reply(shared, store, &pending, &applied, now);
         match pending.source {
@@ -226,7 +299,7 @@ impl Node {
                 self.applied.answered += 1;
                 self.touch(&origin.conn);
             }
-            Source::Confirms(Confirmed::Here(request)) => self.read(shared, store, request, now),
+            Source::Confirms(Confirmed::Here(request)) => self.read(shared, store, *request, now),
             Source::Confirms(Confirmed::Link(link)) => {
                 if let RoleState::Leading(leading) = &mut self.role {
                     leading.ask_sync(link);
@@ -243,18 +316,21 @@ impl Node {
             self.applied.round.drained += 1;
         }
         self.applied.round.writes += 1;
-        if applied.code == Code::Ok {
-            written(shared, &pending.record.txn);
-        }
         let (reconfigures, age_ms) = (header.kind == kind::RECONFIG, now.wall_ms.saturating_sub(header.time));
-        store.tree.take_back(applied);
-        self.proposer.txn_pool.take_back(pending.record.txn);
+        if is_long {
+            // A part has several allocations.
+            shared.discard(8 * applied.parts.len(), (applied, pending.record.txn));
+        } else {
+            store.tree.take_back(applied);
+            self.proposer.txn_pool.take_back(pending.record.txn);
+        }
         let changes = remembered;
         self.applied.tell(shared, Some(Applied { role, own, reconfigures, age_ms, stages, changes, queue }));
     }
 
-    fn forget_pending(&mut self, pending: Pending) {
-        match pending.source {
+    /// Whoever waits here for a transaction gets no reply.
+    pub(super) fn forget_source(&mut self, source: Source) {
+        match source {
             Source::Client(origin) => self.finish_flight(&origin.conn),
             Source::Confirms(Confirmed::Here(request)) => self.finish_flight(&request.conn),
             _ => {}
@@ -300,7 +376,7 @@ impl Node {
 
     /// Answers what needs no transaction; the store shows what was committed before it.
     pub(super) fn read(&mut self, shared: &Shared, store: &Store, mut request: Request, now: Now) {
-        assert!(!self.delivery.is_unfinished(), "a read would overtake an event");
+        assert!(!self.is_occupied(), "a read would overtake an event, or see a part of a multi");
         self.applied.round.reads += 1;
         self.applied.has_watchers = None; // it may begin to watch
         while let Some(work) = request.set_watches(shared, store) {
@@ -312,11 +388,13 @@ impl Node {
         {
             if op == OpCode::CloseSession {
                 self.close_local(store, &request, now);
+            } else if long_answer::is_long(shared, store, &request.ask(op)) {
+                let answer = LongAnswer::default();
+                self.applied.keep(LongWork::Read { request, op, answer });
+                self.applied.behind = true;
+                return;
             } else {
-                let holder = Holder::Held(&request.identities);
-                let (xid, received) = (request.xid, request.received);
-                let ask = Ask { conn: &request.conn, xid, op, record: &request.record, holder, received };
-                read::answer(shared, store, &ask, now.mono);
+                read::answer(shared, store, &request.ask(op), now.mono);
             }
         }
         self.work += 1 + (request.conn.outgoing_len().saturating_sub(queued) / BYTES_A_UNIT) as u64;
@@ -324,7 +402,7 @@ impl Node {
     }
 
     pub(super) fn refuse(&mut self, store: &Store, request: &Request, code: Code, now: Now) {
-        assert!(!self.delivery.is_unfinished(), "a refusal's zxid would overtake an event");
+        assert!(!self.is_occupied(), "a refusal's zxid would overtake an event");
         let conn = &request.conn;
         let op = request.op.unwrap_or(OpCode::Ping);
         let unknown = request.op.is_none();
@@ -346,154 +424,5 @@ impl Node {
             self.shared.note(&Event::Answered { conn, op, path: "", code, stages, bytes });
         }
         self.finish_flight(&request.conn);
-    }
-
-    /// Between two roles, when everything that was handed to the log has completed: applies what is
-    /// durable, without replies, and forgets the rest. The tree is then what a restart would find. False
-    /// after a step that has left something over: to be called again with the same zxid.
-    pub fn fast_forward(&mut self, last: &Durable<Zxid>) -> bool {
-        debug_assert!(
-            matches!(self.role, RoleState::Looking),
-            "only who has no role is taken to its log's end"
-        );
-        let end = self.step_end();
-        let shared = self.shared.clone();
-        let mut store = shared.store.write();
-        while self.work < end
-            && let Some(Entry::Txn(pending)) = self.pipeline.pop_ready(*last.get())
-        {
-            let record = &pending.record;
-            let before = store.tree.node_count();
-            store.tree.apply(&record.header, &record.txn, &mut Changes::default());
-            self.work += units(&record.txn, before.saturating_sub(store.tree.node_count()));
-            note_session(&mut store, record);
-            let _ = self.verify_digest(&store, record);
-        }
-        if self.pipeline.is_ready(*last.get()) {
-            return false;
-        }
-        self.pipeline.clear();
-        self.proposer.restart(&store.tree, store.tree.last_zxid());
-        self.applied.restart(store.tree.last_zxid());
-        true
-    }
-
-    /// Ends every connection, and with them everything that clients wait for. Transactions under
-    /// way stay. In order of the connections, so that equal runs stay equal.
-    pub(super) fn stop_serving(&mut self, why: &'static str) {
-        let mut waiting = self.pipeline.disown();
-        if let RoleState::Learning(learning) = &mut self.role {
-            waiting.extend(learning.stop());
-        }
-        waiting.extend(self.sessions.ends.clear());
-        for conn in &waiting {
-            self.finish_flight(conn);
-        }
-        if let Some(unanswered) = self.applied.unanswered.take() {
-            self.forget_pending(unanswered.pending);
-        }
-        let mut conns: Vec<_> = std::mem::take(&mut *self.shared.conns.lock()).into_iter().collect();
-        conns.sort_unstable_by_key(|(id, _)| *id);
-        for (_, conn) in conns {
-            if conn.phase() != Phase::Closed {
-                self.drop_conn(&conn, why);
-            }
-        }
-        self.sessions.conns.clear();
-        self.delivery.end(&self.shared, &mut self.dirty_conns);
-        self.forget_all_watches();
-    }
-
-    /// An empty table goes in, and the old one is freed elsewhere.
-    fn forget_all_watches(&mut self) {
-        let empty = Watches::with_seed(self.shared.config.tree.hash_seed);
-        let watches = std::mem::replace(&mut *self.shared.watches.lock(), empty);
-        self.sweeps = false;
-        if mutant::on("watches-go-before-election") {
-            self.work += watches.count() as u64;
-        }
-        // What closed connections have left is in no count.
-        let entries = if watches.is_unswept() { usize::MAX } else { watches.count() };
-        self.shared.discard(entries, watches);
-    }
-}
-
-/// Bytes of data, written or answered, that cost as much as a change of a znode.
-const BYTES_A_UNIT: usize = 512;
-
-/// What applying a transaction costs that took away `deleted` znodes.
-fn units(txn: &Txn, deleted: usize) -> u64 {
-    let data = |txn: &Txn| one_written(txn).map_or(0, |(_, bytes)| bytes / BYTES_A_UNIT);
-    let (parts, data) = match txn {
-        Txn::Multi(parts) => (parts.len(), parts.iter().map(|part| data(&part.txn)).sum()),
-        one => (0, data(one)),
-    };
-    (1 + parts.max(deleted) + data) as u64
-}
-
-/// Tells which znodes a transaction has written.
-fn written(shared: &Shared, txn: &Txn) {
-    let tell = |path: &str, bytes: usize, times: usize| {
-        shared.note(&Event::Written { path, bytes, times });
-    };
-    match txn {
-        Txn::CloseSession { paths } => paths.iter().flatten().for_each(|path| tell(path, 0, 1)),
-        Txn::Multi(parts) if !parts.iter().any(|part| matches!(part.txn, Txn::Error { .. })) => {
-            let mut alike: Option<(&str, usize, usize)> = None;
-            for (path, bytes) in parts.iter().filter_map(|part| one_written(&part.txn)) {
-                match &mut alike {
-                    Some((first, len, times))
-                        if *len == bytes
-                            && first.len() == path.len()
-                            && path::top(first) == path::top(path) =>
-                    {
-                        *times += 1;
-                    }
-                    _ => {
-                        if let Some((path, bytes, times)) = alike.replace((path, bytes, 1)) {
-                            tell(path, bytes, times);
-                        }
-                    }
-                }
-            }
-            if let Some((path, bytes, times)) = alike {
-                tell(path, bytes, times);
-            }
-        }
-        one => {
-            if let Some((path, bytes)) = one_written(one) {
-                tell(path, bytes, 1);
-            }
-        }
-    }
-}
-
-/// Path and data length of the znode that a transaction, or a part of one, has written.
-fn one_written(txn: &Txn) -> Option<(&str, usize)> {
-    let (path, data) = match txn {
-        Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => (&c.path, c.data.as_ref()),
-        Txn::SetData { path, data, .. } => (path, data.as_ref()),
-        Txn::Delete { path } => (path, None),
-        Txn::CloseSession { .. }
-        | Txn::Multi(_)
-        | Txn::CreateSession { .. }
-        | Txn::SetAcl { .. }
-        | Txn::Check { .. }
-        | Txn::Error { .. } => return None,
-    };
-    Some((path.as_str(), data.map_or(0, |data| data.len())))
-}
-
-/// Enters a session's begin or end into the table of committed sessions.
-fn note_session(store: &mut Store, record: &Record) {
-    let id = record.header.client_id;
-    match record.txn {
-        Txn::CreateSession { timeout } => {
-            store.sessions.insert(id, timeout);
-        }
-        Txn::CloseSession { .. } => {
-            store.sessions.remove(&id);
-        }
-        _ => {}
     }
 }

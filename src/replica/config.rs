@@ -8,9 +8,9 @@ use super::subtree_limits::SubtreeLimits;
 use crate::auth::enforce::Enforcement;
 use crate::auth::{DigestAlgorithm, Providers};
 use crate::config::{Settings, settings};
-use crate::limits::{EPHEMERALS_AT_ONCE, EVENTS_AT_ONCE};
+use crate::limits::{EPHEMERALS_AT_ONCE, EVENTS_AT_ONCE, PARTS_AT_ONCE};
 use crate::tree::TreeConfig;
-use crate::types::{ServerId, Zxid};
+use crate::types::{ServerId, Zxid, mutant};
 use std::time::Duration;
 
 /// Settings of a replica, resolved.
@@ -59,11 +59,19 @@ pub struct ReplicaConfig {
     pub ephemerals_at_once: usize,
     /// Notifications that one step queues for one transaction.
     pub events_at_once: usize,
+    /// Parts of a multi that one step admits or applies.
+    pub parts_at_once: usize,
     /// `leader.ackLoggingFrequency`: every how many proposals an acknowledgement is measured; `None` is never.
     pub ack_every: Option<u32>,
 }
 
 impl ReplicaConfig {
+    /// [`ReplicaConfig::parts_at_once`], or no bound under this mutant.
+    #[inline]
+    pub(super) fn portion(&self, unbounded_by: &'static str) -> usize {
+        if mutant::on(unbounded_by) { u32::MAX as usize } else { self.parts_at_once }
+    }
+
     /// Resolves the settings of a member of an ensemble.
     pub fn member(s: &Settings, id: ServerId, hash_seed: u64) -> ReplicaConfig {
         let [.., low] = id.0.to_be_bytes();
@@ -112,6 +120,7 @@ impl ReplicaConfig {
                 .map_or(0, |ms| i64::try_from(ms).unwrap_or(i64::MAX)),
             ephemerals_at_once: EPHEMERALS_AT_ONCE,
             events_at_once: EVENTS_AT_ONCE,
+            parts_at_once: PARTS_AT_ONCE,
             ack_every: s.metrics.ack_logging_frequency,
         }
     }

@@ -101,7 +101,7 @@ impl LongAnswers {
 }
 
 impl Queue {
-    /// What holds the connection's next request back. Pieces are memory of others: they never count as too much.
+    /// What holds the connection's next request back. Pieces may be memory of others: they never count as too much.
     fn len(&self) -> usize {
         self.bytes.len() + self.long.as_ref().map_or(0, |long| long.size.min(OUTGOING_HIGH_WATER))
     }
@@ -200,6 +200,8 @@ pub struct Conn {
     touched: AtomicBool,
     in_flight: AtomicU32,
     has_large: AtomicBool,
+    /// The last request that went to the core has a long answer.
+    long_read: AtomicBool,
     busy: Mutex<Option<Box<Busy>>>,
     read_only_byte: AtomicBool,
     session: OnceLock<Arc<Session>>,
@@ -236,6 +238,7 @@ impl Conn {
             touched: AtomicBool::new(false),
             in_flight: AtomicU32::new(0),
             has_large: AtomicBool::new(false),
+            long_read: AtomicBool::new(false),
             busy: Mutex::default(),
             read_only_byte: AtomicBool::new(true),
             session: OnceLock::new(),
@@ -362,6 +365,15 @@ impl Conn {
         self.in_flight.load(Ordering::Acquire)
     }
 
+    pub(super) fn set_long_read(&self, long: bool) {
+        self.long_read.store(long, Ordering::Relaxed);
+    }
+
+    /// Is the core making a long answer for it? It is not to be read meanwhile.
+    pub fn awaits_long_answer(&self) -> bool {
+        self.long_read.load(Ordering::Relaxed) && self.in_flight() > 0
+    }
+
     pub(super) fn begin_flight(&self) {
         self.in_flight.fetch_add(1, Ordering::AcqRel);
     }
@@ -448,6 +460,11 @@ impl Conn {
         pieces.into_iter().for_each(|piece| long.push(piece));
         self.queued.store(q.len(), Ordering::Relaxed);
         Some(head.len() + shared + tail.len())
+    }
+
+    /// Bytes of long answers that its socket has not taken yet.
+    pub(super) fn unsent_pieces(&self) -> usize {
+        self.queue.lock().long.as_ref().map_or(0, |long| long.size)
     }
 
     /// Sends what is queued, then closes.

@@ -9,6 +9,7 @@
 //! * Only the leader ends sessions for silence, by its own monotonic clock. What a learner forwarded for
 //!   a session before it heard of its end is refused, although unknown sessions may be local ones.
 
+use super::admission_queue::{Admitting, Deferred};
 use super::admit::{Admitted, Standing};
 use super::leader_sessions::Owner;
 use super::node::Node;
@@ -33,6 +34,14 @@ impl Node {
 
     /// A learner's client asks. Ignored when this node does not lead (any more).
     pub fn forwarded(&mut self, link: LinkId, request: Forwarded, auth: Vec<Id>, now: Now) {
+        if self.admission.is_empty() {
+            self.admit_forwarded(link, request, auth, now);
+        } else {
+            self.admission.deferred.push_back(Deferred::Forwarded { link, request, auth });
+        }
+    }
+
+    pub(super) fn admit_forwarded(&mut self, link: LinkId, request: Forwarded, auth: Vec<Id>, now: Now) {
         let confirms = self.confirms_syncs();
         let RoleState::Leading(leading) = &mut self.role else { return };
         let Forwarded { session, cxid, op, record } = request;
@@ -48,19 +57,27 @@ impl Node {
                 let moved = known && !leading.claims(session, Owner::Link(link));
                 let ended = !known && leading.has_ended(session);
                 let identities: Identities = auth.into();
-                let made =
-                    self.with_admission_as(session, cxid, moved, &identities, now, |admission| {
-                        match op.filter(|op| may_be_forwarded(*op)) {
-                            None => admission.failed(Code::Unimplemented),
-                            Some(_) if ended => admission.failed(Code::SessionExpired),
-                            Some(op) => match admission.admit(op, &record) {
-                                Admitted::Txn(record) => record,
-                                Admitted::Refused(code) => admission.failed(code),
-                            },
-                        }
-                    });
-                if let Some(made) = made {
-                    self.propose(made, Source::Elsewhere, None, now);
+                let made = self.with_admission_as(session, cxid, moved, &identities, now, |admission| {
+                    let admitted = match op.filter(|op| may_be_forwarded(*op)) {
+                        None => Admitted::Refused(Code::Unimplemented),
+                        Some(_) if ended => Admitted::Refused(Code::SessionExpired),
+                        Some(op) => admission.admit(op, &record),
+                    };
+                    admission.logged_anyway(admitted)
+                });
+                match made {
+                    Some(Admitted::Txn(record)) => self.propose(record, Source::Elsewhere, None, now),
+                    Some(Admitted::Open(multi)) => {
+                        self.keep_open(Admitting {
+                            multi,
+                            session,
+                            xid: cxid,
+                            moved,
+                            identities,
+                            request: None,
+                        });
+                    }
+                    Some(Admitted::Refused(_)) | None => {}
                 }
             }
         }
@@ -107,21 +124,37 @@ impl Node {
     }
 
     /// A learner's client comes back to its session: does it live? Then it is that learner's, and
-    /// a connection that held it here ends (`Leader.revalidateSession`).
-    pub fn revalidate(&mut self, link: LinkId, touch: Touch, now: Now) -> Revalidation {
+    /// a connection that held it here ends (`Leader.revalidateSession`). [`Node::take_revalidations`] has the answer.
+    pub fn revalidate(&mut self, link: LinkId, touch: Touch, now: Now) {
+        if self.admission.is_empty() {
+            self.revalidate_in_turn(link, touch, now);
+        } else {
+            self.admission.deferred.push_back(Deferred::Revalidation { link, touch });
+        }
+    }
+
+    /// The answers since the last call. They are to be sent behind everything that is proposed now.
+    pub fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation)>) {
+        if let RoleState::Leading(leading) = &mut self.role {
+            into.append(&mut leading.revalidations);
+        }
+    }
+
+    pub(super) fn revalidate_in_turn(&mut self, link: LinkId, touch: Touch, now: Now) {
+        let RoleState::Leading(leading) = &mut self.role else { return };
         let session = touch.session;
-        let lives = matches!(self.role, RoleState::Leading(_)) && {
+        let lives = {
             let mut sessions = self.shared.sessions.lock();
             sessions.get(session).is_some_and(|s| !s.is_local)
                 && sessions.retime(session, touch.timeout.max(0).unsigned_abs(), now.mono).is_some()
         };
-        if lives && let RoleState::Leading(leading) = &mut self.role {
+        leading.revalidations.push((link, Revalidation { session, valid: lives }));
+        if lives {
             leading.owns(session, Owner::Link(link));
             if let Some(conn) = self.sessions.conns.remove(&session) {
                 self.drop_conn(&conn, "its session went on at another server");
             }
         }
-        Revalidation { session, valid: lives }
     }
 
     /// Is a sync answered only after a quorum has confirmed that this server leads?

@@ -6,6 +6,7 @@
 
 use super::admit::Standing;
 use crate::limits::LEADER_ENDED_SESSIONS;
+use crate::peer::Revalidation;
 use crate::session::{Silence, Tracker};
 use crate::types::{Instant, LinkId, ServerId, SessionId, mutant};
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -33,6 +34,8 @@ pub(super) struct LeaderSessions {
     pub told: HashMap<ServerId, Instant>,
     /// Links with a sync to answer, in order.
     pub syncs: Vec<LinkId>,
+    /// Answers to learners whose clients want their sessions back, in order.
+    pub revalidations: Vec<(LinkId, Revalidation)>,
     /// The last zxid of the epoch is handed out.
     pub used_up: bool,
     /// What reconfigurations are checked against.

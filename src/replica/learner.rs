@@ -18,10 +18,10 @@ use super::session_queues::{ToLeader, Waiting};
 use super::shared::Shared;
 use super::store::Store;
 use crate::error::Code;
-use crate::jute::{Reader, Writer};
+use crate::jute::Writer;
 use crate::limits::STEP_WORK;
 use crate::peer::{Forwarded, Revalidation, Touch};
-use crate::proto::{OpCode, Request as Decoded};
+use crate::proto::{MultiCursor, OpCode, Request as Decoded};
 use crate::txn;
 use crate::types::stages::StageTimes;
 use crate::types::{Now, SessionId, Zxid, mutant};
@@ -52,12 +52,13 @@ impl Node {
 
     /// Something that is answered here: behind what its session has under way, or at once.
     fn wait(&mut self, session: SessionId, entry: Waiting, now: Now) {
+        let occupied = self.is_occupied();
         let RoleState::Learning(learning) = &mut self.role else { return };
         if learning.is_waiting(session) {
             return learning.push(session, entry);
         }
         let sets_watches = matches!(&entry, Waiting::Read(request) if request.watches.is_some());
-        if self.delivery.is_unfinished() || sets_watches {
+        if occupied || sets_watches {
             learning.push(session, entry);
             learning.unfinished.push_back(session);
             self.applied.behind = true;
@@ -81,7 +82,8 @@ impl Node {
         if op == OpCode::Sync {
             learning.push_sync(session, request);
         } else {
-            let asked = audited.then(|| Asked { record: record.clone(), identities: identities.clone() });
+            let asked =
+                audited.then(|| Box::new(Asked { record: record.clone(), identities: identities.clone() }));
             let origin = Some(Origin { conn: request.conn, xid, op, asked });
             learning.push(session, Waiting::Write { op, xid, origin, received });
         }
@@ -122,8 +124,9 @@ impl Node {
     pub fn proposed(&mut self, proposal: &Proposal, now: Now) -> Result<(), String> {
         let RoleState::Learning(learning) = &mut self.role else { return Ok(()) };
         let zxid = proposal.zxid;
-        let record = txn::decode(&proposal.bytes)
-            .map_err(|e| format!("peer: the leader's transaction {zxid} cannot be read: {e}"))?;
+        let (record, unread) =
+            txn::decode_lazily(&proposal.bytes, self.shared.config.portion("multi-applied-at-once"))
+                .map_err(|e| format!("peer: the leader's transaction {zxid} cannot be read: {e}"))?;
         if record.header.zxid != zxid || zxid <= self.proposer.last {
             let (says, last) = (record.header.zxid, self.proposer.last);
             return Err(format!(
@@ -134,12 +137,13 @@ impl Node {
         self.proposer.last = zxid;
         self.shared.note(&Event::Proposed { age_ms: now.wall_ms.saturating_sub(record.header.time) });
         let stages = StageTimes { received: now.mono, admitted: now.mono, ..Default::default() };
-        self.pipeline.push(Entry::Txn(Pending { record, source, stages }));
+        self.pipeline.push(Entry::Txn(Pending { record, unread, source, stages }));
         Ok(())
     }
 
     /// A transaction of a client of this learner is about to be applied: whose is it? What stands
-    /// before it in the queue of its session is answered first.
+    /// before it in the queue of its session is answered first. If that takes more steps, its source stays
+    /// [`Source::Queued`].
     pub(super) fn dequeue(
         &mut self,
         shared: &Shared,
@@ -161,6 +165,10 @@ impl Node {
                 }
                 // The leader had this sync before the write: the commit is its answer, too.
                 other => self.answer_waiting(shared, store, other, now),
+            }
+            if self.applied.long.is_some() {
+                pending.source = Source::Queued;
+                break;
             }
         }
         None
@@ -281,5 +289,8 @@ fn forwards(op: OpCode) -> bool {
 }
 
 fn decodes(op: OpCode, record: &[u8]) -> bool {
-    Decoded::decode(op, &mut Reader::new(record)).is_ok()
+    match op {
+        OpCode::Multi => MultiCursor::each(record, drop).is_ok(),
+        _ => Decoded::of_record(op, record).is_some(),
+    }
 }

@@ -11,12 +11,11 @@
 use super::conn::Conn;
 use super::node::Node;
 use super::observe::{Event, SessionEvent};
-use super::pipeline::{Request, Source};
+use super::pipeline::{Entry, Request, Source};
 use super::role_state::RoleState;
 use super::store::Store;
 use crate::error::Code;
-use crate::jute::Reader;
-use crate::proto::{CreateKind, OpCode, Request as Decoded, error_reply};
+use crate::proto::{CreateKind, MultiCursor, OpCode, Request as Decoded, error_reply};
 use crate::txn::{Txn, kind};
 use crate::types::stages::StageTimes;
 use crate::types::{CreateMode, Now, SessionId, mutant};
@@ -106,8 +105,6 @@ impl Node {
 
     /// A client's request, on a server without a leader (`ReadOnlyRequestProcessor`).
     pub(super) fn read_only_request(&mut self, request: Request, now: Now) {
-        let shared = self.shared.clone();
-        let store = shared.store();
         let local = request.conn.session().is_some_and(|s| s.is_local());
         let refused = match request.op {
             None => Some(Code::Unimplemented),
@@ -117,8 +114,8 @@ impl Node {
             Some(_) => None,
         };
         match refused {
-            Some(code) => self.refuse(&store, &request, code, now),
-            None => self.read(&shared, &store, request, now),
+            Some(code) => self.queue(Entry::Refused(request, code), now),
+            None => self.queue(Entry::Read(request), now),
         }
     }
 }
@@ -133,13 +130,15 @@ pub(super) fn refuse_new_session(conn: &Conn, store: &Store) {
 /// Would it make an ephemeral (`QuorumZooKeeperServer.checkUpgradeSession`)? TTL nodes and
 /// containers are none.
 fn makes_ephemeral(op: OpCode, record: &[u8]) -> bool {
-    if !matches!(op, OpCode::Create | OpCode::Create2 | OpCode::Multi) {
-        return false;
-    }
-    match Decoded::decode(op, &mut Reader::new(record)) {
-        Ok(Decoded::Multi(ops)) => ops.iter().any(|part| is_ephemeral(&part.request)),
-        Ok(request) => is_ephemeral(&request),
-        Err(_) => false,
+    match op {
+        OpCode::Create | OpCode::Create2 => {
+            Decoded::of_record(op, record).is_some_and(|one| is_ephemeral(&one))
+        }
+        OpCode::Multi => {
+            let mut found = false;
+            MultiCursor::each(record, |part| found |= is_ephemeral(&part.request)).is_ok() && found
+        }
+        _ => false,
     }
 }
 

@@ -19,6 +19,7 @@
 //! * While a node looks for a leader its tree is exactly what its log holds durably.
 
 mod accept;
+mod admission_queue;
 mod admit;
 mod applied_state;
 mod arena;
@@ -29,6 +30,7 @@ mod commit;
 mod config;
 mod conn;
 mod connect;
+mod deferred;
 mod digest_state;
 mod expiry;
 mod forwarded;
@@ -40,6 +42,8 @@ mod listing;
 mod local;
 mod login;
 mod login_state;
+mod long_answer;
+mod long_steps;
 pub mod member;
 mod node;
 mod observe;
@@ -51,6 +55,7 @@ mod reaper;
 mod recovery;
 mod reply;
 mod role;
+mod role_end;
 mod role_state;
 mod session_end;
 mod session_ends;
@@ -64,6 +69,7 @@ mod subtree_limits;
 mod txn_pool;
 mod verify;
 mod watches;
+mod written;
 
 #[cfg(test)]
 mod tests;

@@ -6,9 +6,10 @@
 //! * `committed` only grows within a role: on a standalone server by a [`Durable`] of its own, in
 //!   an ensemble by the word of whoever counts the proofs of a quorum.
 //! * What a request may do depends on the node's [`RoleState`] alone, never on what it was before.
-//! * No input makes it work longer than a step ([`crate::limits::STEP_WORK`]): what is left over makes
+//! * No input makes it work longer than a step ([`STEP_WORK`]): what is left over makes
 //!   [`Node::poll_timeout`] due at once, and [`Node::handle_timeout`] takes the next portion.
 
+use super::admission_queue::{AdmissionQueue, Deferred};
 use super::applied_state::AppliedState;
 use super::config::ReplicaConfig;
 use super::conn::{Conn, Phase};
@@ -25,7 +26,7 @@ use super::store::Store;
 use super::watches::Delivery;
 use crate::auth::Identities;
 use crate::disk::Durable;
-use crate::limits::WATCHES_SWEPT_AT_ONCE;
+use crate::limits::{STEP_WORK, WATCHES_SWEPT_AT_ONCE};
 use crate::session::{IdSource, Tracker};
 use crate::tree::Tree;
 use crate::types::{Instant, Now, ServerId, SessionId, Zxid, mutant};
@@ -39,6 +40,7 @@ pub struct Node {
     pub(super) shared: Arc<Shared>,
     pub(super) role: RoleState,
     pub(super) proposer: Proposer,
+    pub(super) admission: AdmissionQueue,
     pub(super) applied: AppliedState,
     pub(super) sessions: Sessions,
     pub(super) reaper: Reaper,
@@ -104,6 +106,7 @@ impl Node {
             shared: Arc::new(Shared::new(config, Store { tree, sessions }, tracker, observer)),
             role,
             proposer,
+            admission: AdmissionQueue::default(),
             applied: AppliedState::new(last),
             sessions: Sessions::new(ids),
             reaper,
@@ -131,6 +134,14 @@ impl Node {
     /// Takes one input. Afterwards the I/O layer drains [`Node::take_appends`] and [`Node::take_dirty_conns`],
     /// and on a learner [`Node::take_to_leader`].
     pub fn handle(&mut self, input: Input, now: Now) {
+        if self.admission.is_empty() {
+            self.handle_in_turn(input, now);
+        } else {
+            self.admission.deferred.push_back(Deferred::Client(input));
+        }
+    }
+
+    pub(super) fn handle_in_turn(&mut self, input: Input, now: Now) {
         match input {
             Input::Connect { conn, request } => self.connect(conn, &request, now),
             Input::Request(request) => match &self.role {
@@ -259,13 +270,21 @@ impl Node {
         into.append(&mut self.dirty_conns);
     }
 
-    /// Goes on with what is committed and not yet applied. Then session expiry, containers, TTLs: whatever
-    /// the node's role makes it responsible for. All of it in portions.
+    /// Goes on with what is committed and not yet applied, and with an open multi. Without one: session expiry,
+    /// containers, TTLs, whatever the node's role makes it responsible for, and inputs that had to wait. All of it in portions.
     pub fn handle_timeout(&mut self, now: Now) {
         self.catch_up(now);
         if self.sweeps {
             self.sweeps = self.shared.watches.lock().sweep(WATCHES_SWEPT_AT_ONCE);
         }
+        if self.admission.admitting.is_some() {
+            return self.continue_admission(now);
+        }
+        self.expire(now);
+        self.handle_deferred(self.work + STEP_WORK / 2, now);
+    }
+
+    fn expire(&mut self, now: Now) {
         if self.storage == StorageState::Failed || matches!(self.role, RoleState::Looking) {
             return;
         }
@@ -280,9 +299,8 @@ impl Node {
     pub fn poll_timeout(&self) -> Instant {
         match &self.role {
             RoleState::Looking => Instant(u64::MAX),
-            _ if self.applied.behind || self.sweeps || self.sessions.ends.is_due(self.applied.last()) => {
-                Instant::default()
-            }
+            _ if self.applied.behind || self.sweeps || self.is_admitting() => Instant::default(),
+            _ if self.sessions.ends.is_due(self.applied.last()) => Instant::default(),
             _ => self.next_expiry(),
         }
     }
@@ -301,7 +319,9 @@ impl Node {
     /// Requests and transactions of its own that it has and has not worked off.
     pub fn in_process(&self) -> usize {
         let waiting = if let RoleState::Learning(learning) = &self.role { learning.waiting() } else { 0 };
-        self.pipeline.len() + waiting + usize::from(self.applied.unanswered.is_some())
+        let removes = self.applied.behind && self.proposer.outstanding.has_needless();
+        let begun = usize::from(self.applied.unanswered.is_some() || self.applied.long.is_some() || removes);
+        self.admission.len() + self.pipeline.len() + waiting + begun
     }
 
     /// A request is dropped in front of the node, and with it its connection: whoever

@@ -6,6 +6,7 @@
 //!   is answered from the state right after that write.
 //! * Transactions stand in zxid order.
 
+use super::ask::{Ask, Holder};
 use super::conn::Conn;
 use super::set_watches::UnsetWatches;
 use super::shared::Shared;
@@ -14,7 +15,7 @@ use crate::auth::Identities;
 use crate::error::Code;
 use crate::limits::CHANGES_KEPT;
 use crate::proto::OpCode;
-use crate::txn::{Record, TxnHeader};
+use crate::txn::{Record, Txn, TxnHeader, UnreadParts};
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, LinkId, SessionId, Zxid};
 use bytes::Bytes;
@@ -50,6 +51,12 @@ impl Request {
         self.received
     }
 
+    /// It as a read of this operation that had to wait.
+    pub(super) fn ask(&self, op: OpCode) -> Ask<'_> {
+        let (holder, received) = (Holder::Held(&self.identities), self.received);
+        Ask { conn: &self.conn, xid: self.xid, op, record: &self.record, holder, received }
+    }
+
     /// Watches a portion of the paths of a setWatches: units of work, or `None` if it is ready for its answer.
     #[inline]
     pub(super) fn set_watches(&mut self, shared: &Shared, store: &Store) -> Option<u64> {
@@ -72,7 +79,7 @@ pub(super) struct Origin {
     pub xid: i32,
     pub op: OpCode,
     /// What was asked and by whom, kept for the audit alone.
-    pub asked: Option<Asked>,
+    pub asked: Option<Box<Asked>>,
 }
 
 /// A request as it came.
@@ -104,7 +111,7 @@ pub(super) enum Source {
 #[derive(Debug)]
 pub(super) enum Confirmed {
     /// A client's of this member.
-    Here(Request),
+    Here(Box<Request>),
     /// A learner's.
     Link(LinkId),
 }
@@ -113,11 +120,30 @@ pub(super) enum Confirmed {
 #[derive(Debug)]
 pub(super) struct Pending {
     pub record: Record,
+    /// On a learner: the parts of a long multi that are not in `record` yet.
+    pub unread: Option<Box<UnreadParts>>,
     pub source: Source,
     pub stages: StageTimes,
 }
 
 impl Pending {
+    /// The number of its parts, if it is a multi.
+    #[inline]
+    pub fn parts(&self) -> usize {
+        let Txn::Multi(parts) = &self.record.txn else { return 0 };
+        parts.len() + self.unread.as_ref().map_or(0, |unread| unread.left())
+    }
+
+    /// Decodes up to `most` parts; false if all were decoded before.
+    pub fn read_parts(&mut self, most: usize) -> bool {
+        let (Txn::Multi(parts), Some(unread)) = (&mut self.record.txn, &mut self.unread) else {
+            return false;
+        };
+        unread.read(most, parts);
+        self.unread.take_if(|unread| unread.left() == 0);
+        true
+    }
+
     /// The client of this member that waits for it.
     pub fn origin(&self) -> Option<&Origin> {
         match &self.source {
@@ -154,6 +180,12 @@ impl Pipeline {
             self.transactions += 1;
         }
         self.entries.push_back(entry);
+    }
+
+    /// The transaction that was taken last has to wait a little longer.
+    pub fn put_back(&mut self, pending: Pending) {
+        self.transactions += 1;
+        self.entries.push_front(Entry::Txn(pending));
     }
 
     /// May the first entry leave now?

@@ -2,11 +2,12 @@
 //!
 //! # Invariants
 //!
-//! * A transaction is admitted, numbered and handed to the log in one step: nothing comes in between.
+//! * No other transaction comes between the admission of one and its hand-over to the log ([`super::deferred`]).
 //! * A leader never makes the last zxid of its epoch's counter: it steps down before
 //!   (`Leader.propose`), and what was asked then is answered by nobody.
 //! * Where the session of a request is held is decided before the request is looked at.
 
+use super::admission_queue::Admitting;
 use super::admit::{Admission, Admitted};
 use super::ask::is_closing;
 use super::input::StorageState;
@@ -34,7 +35,7 @@ impl Node {
                 if is_closing(&request.conn) {
                     self.queue(Entry::Refused(request, Code::SessionExpired), now);
                 } else if op == OpCode::Sync && self.confirms_syncs() {
-                    self.confirm(Confirmed::Here(request), now);
+                    self.confirm(Confirmed::Here(Box::new(request)), now);
                 } else {
                     self.queue(Entry::Read(request), now);
                 }
@@ -58,7 +59,7 @@ impl Node {
     }
 
     /// Something that needs no transaction: at once if nothing is before it.
-    fn queue(&mut self, entry: Entry, now: Now) {
+    pub(super) fn queue(&mut self, entry: Entry, now: Now) {
         self.pipeline.push(entry);
         self.advance(now);
     }
@@ -80,12 +81,29 @@ impl Node {
         let admitted = self.with_admission_as(session, request.xid, moved, who, now, |admission| {
             admission.admit(op, &request.record)
         });
+        self.write_admitted(admitted, op, request, moved, now);
+    }
+
+    #[inline]
+    pub(super) fn write_admitted(
+        &mut self,
+        admitted: Option<Admitted>,
+        op: OpCode,
+        request: Request,
+        moved: bool,
+        now: Now,
+    ) {
         match admitted {
             None => self.finish_flight(&request.conn),
+            Some(Admitted::Open(multi)) => {
+                let (session, xid, identities) =
+                    (request.conn.session_id(), request.xid, request.identities.clone());
+                self.keep_open(Admitting { multi, session, xid, moved, identities, request: Some(request) });
+            }
             Some(Admitted::Refused(code)) => self.queue(Entry::Refused(request, code), now),
             Some(Admitted::Txn(record)) => {
                 let Request { record: bytes, identities, .. } = request;
-                let asked = self.shared.audited().then_some(Asked { record: bytes, identities });
+                let asked = self.shared.audited().then(|| Box::new(Asked { record: bytes, identities }));
                 let origin = Origin { conn: request.conn, xid: request.xid, op, asked };
                 self.propose(record, Source::Client(origin), Some(request.received), now);
             }
@@ -221,6 +239,7 @@ impl Node {
     /// The zxid of the next transaction. A standalone server counts on into the epoch, as ZooKeeper's
     /// does; a leader that has used up its counter has none, and must step down.
     fn next_zxid(&mut self) -> Option<Zxid> {
+        assert!(self.admission.admitting.is_none(), "a transaction would take the zxid of an open multi");
         let next = Zxid(self.proposer.last.0 + 1);
         if let RoleState::Leading(leading) = &mut self.role
             && next.counter() >= self.shared.config.epoch_end
@@ -235,12 +254,17 @@ impl Node {
     /// Puts a transaction under way: to the log, and into the order of replies.
     pub(super) fn propose(&mut self, record: Record, source: Source, received: Option<Instant>, now: Now) {
         let zxid = record.header.zxid;
+        // Earlier steps have paid for the other changes of a long multi.
+        let most = match record.txn {
+            Txn::Multi(_) => 2 * self.shared.config.portion("multi-admitted-at-once"),
+            _ => usize::MAX,
+        };
         self.proposer.append(&record);
         let received = received.unwrap_or(now.mono);
         let stages = StageTimes { received, admitted: now.mono, ..Default::default() };
-        self.pipeline.push(Entry::Txn(Pending { record, source, stages }));
+        self.pipeline.push(Entry::Txn(Pending { record, unread: None, source, stages }));
         let (under_way, changes) = (self.pipeline.transactions(), self.proposer.outstanding.take_recorded());
-        self.work += 1 + (changes + self.proposer.outstanding.take_looked()) as u64;
+        self.work += 1 + (changes.min(most) + self.proposer.outstanding.take_looked()) as u64;
         self.shared.note(&Event::Admitted { zxid, under_way, changes });
         if mutant::on("reply-before-sync") {
             self.applied.commit(zxid);

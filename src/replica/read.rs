@@ -6,23 +6,19 @@
 //!   event cannot overtake it.
 //! * Where a read fails nothing is watched (but `exists` on a missing znode, which is no failure).
 
-use super::ask::{Ask, Holder, is_closing, may, watch};
+use super::ask::{Ask, Holder, is_closing, may, readable, watch, write_data};
 use super::audit;
-use super::conn::Conn;
 use super::listing;
+use super::long_answer::LongAnswer;
 use super::observe::Event;
 use super::shared::Shared;
 use super::store::Store;
 use crate::auth::masked;
-use crate::auth::rules::{PartOf, SEES_HASHES, part_of, rule};
+use crate::auth::rules::SEES_HASHES;
 use crate::error::Code;
 use crate::jute::records::{write_acls, write_stat};
 use crate::jute::{Reader, Writer};
-use crate::limits::OUTGOING_HARD;
-use crate::proto::{
-    AddWatchMode, FrameBuilder, MultiOp, OpCode, ReplyHeader, Request, error_reply, write_multi_end,
-    write_multi_header, xid,
-};
+use crate::proto::{AddWatchMode, FrameBuilder, OpCode, ReplyHeader, Request, error_reply, xid};
 use crate::tree::NodeView;
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, Zxid, mutant};
@@ -75,6 +71,30 @@ pub(super) fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant
     book(shared, ask, asked_path(&decoded), zxid, code, bytes, now);
 }
 
+/// Queues an answer whose pieces are all made, or the error that ended it.
+pub(super) fn answer_in_pieces(
+    shared: &Shared,
+    store: &Store,
+    ask: &Ask<'_>,
+    made: Result<LongAnswer, Code>,
+    now: Instant,
+) {
+    let (zxid, code) = (store.tree.last_zxid(), made.as_ref().err().copied().unwrap_or(Code::Ok));
+    let mut head = Vec::new();
+    let frame = FrameBuilder::reply(&mut head, ReplyHeader { xid: ask.xid, zxid, err: code.number() });
+    let (pieces, len) = made.map_or((Vec::new(), 0), |answer| {
+        answer.write_head(ask.op, &mut head);
+        answer.into_pieces()
+    });
+    frame.finish_before(&mut head, len);
+    if code != Code::Ok && shared.audited() {
+        audit::refused_read(shared, ask, "", code);
+    }
+    if let Some(bytes) = ask.conn.push_shared(&head, pieces, &[]) {
+        book(shared, ask, "", zxid, code, bytes, now);
+    }
+}
+
 fn asked_path<'r, E>(request: &'r Result<Request<'_>, E>) -> &'r str {
     request.as_ref().ok().and_then(Request::path).unwrap_or_default()
 }
@@ -105,16 +125,14 @@ fn body(
         }
         Request::GetAcl { path } => get_acl(shared, store, ask, path, out),
         Request::GetAllChildrenNumber { path } => {
-            readable(shared, store, ask, ask.op, path)?;
+            readable(shared, store, ask, path)?;
             let n = store.tree.descendants(path).ok_or(Code::NoNode)?;
             Writer::new(out).length(n);
             Ok(())
         }
-        Request::GetEphemerals { prefix } => {
-            get_ephemerals(store, ask.conn, prefix, out);
-            Ok(())
+        Request::GetEphemerals { .. } | Request::MultiRead(_) => {
+            LongAnswer::write_short(shared, store, ask, out)
         }
-        Request::MultiRead(ops) => multi_read(shared, store, ask, ops, out),
         Request::WhoAmI => {
             who_am_i(shared, ask, out);
             Ok(())
@@ -146,18 +164,6 @@ fn found(yes: bool) -> Result<(), Code> {
     if yes { Ok(()) } else { Err(Code::NoWatcher) }
 }
 
-/// The node, if it exists and its list allows what the rule of `op` asks for.
-fn readable<'s>(
-    shared: &Shared,
-    store: &'s Store,
-    ask: &Ask<'_>,
-    op: OpCode,
-    path: &str,
-) -> Result<NodeView<'s>, Code> {
-    let node = store.tree.get(path).ok_or(Code::NoNode)?;
-    if may(shared, ask, node.acl(), rule(op).bits()) { Ok(node) } else { Err(Code::NoAuth) }
-}
-
 fn get_data(
     shared: &Shared,
     store: &Store,
@@ -166,18 +172,12 @@ fn get_data(
     watched: bool,
     out: &mut Vec<u8>,
 ) -> Result<(), Code> {
-    let node = readable(shared, store, ask, ask.op, path)?;
+    let node = readable(shared, store, ask, path)?;
     if watched {
         watch(shared, ask.conn, path, WatchKind::Data);
     }
     write_data(&node, out);
     Ok(())
-}
-
-fn write_data(node: &NodeView<'_>, out: &mut Vec<u8>) {
-    let mut w = Writer::new(out);
-    w.buffer(node.data());
-    write_stat(&mut w, &node.stat());
 }
 
 fn exists(
@@ -191,7 +191,7 @@ fn exists(
     if path.contains('\0') {
         return Err(Code::BadArguments);
     }
-    let node = match readable(shared, store, ask, ask.op, path) {
+    let node = match readable(shared, store, ask, path) {
         Err(Code::NoNode) => None,
         other => Some(other?),
     };
@@ -211,7 +211,7 @@ fn get_children(
     with_stat: bool,
     out: &mut Vec<u8>,
 ) -> Result<(), Code> {
-    let node = readable(shared, store, ask, ask.op, path)?;
+    let node = readable(shared, store, ask, path)?;
     if watched {
         watch(shared, ask.conn, path, WatchKind::Child);
     }
@@ -231,7 +231,7 @@ fn write_children(node: &NodeView<'_>, out: &mut Vec<u8>) {
 }
 
 fn get_acl(shared: &Shared, store: &Store, ask: &Ask<'_>, path: &str, out: &mut Vec<u8>) -> Result<(), Code> {
-    let node = readable(shared, store, ask, ask.op, path)?;
+    let node = readable(shared, store, ask, path)?;
     let list = node.acl();
     let mut w = Writer::new(out);
     if may(shared, ask, list, SEES_HASHES) || mutant::on("hash-unmasked") {
@@ -241,13 +241,6 @@ fn get_acl(shared: &Shared, store: &Store, ask: &Ask<'_>, path: &str, out: &mut 
     }
     write_stat(&mut w, &node.stat());
     Ok(())
-}
-
-fn get_ephemerals(store: &Store, conn: &Conn, prefix: &str, out: &mut Vec<u8>) {
-    let all = matches!(prefix.trim_matches(|c| c <= ' '), "" | "/");
-    let mine: Vec<String> =
-        store.tree.ephemerals(conn.session_id().0).filter(|p| all || p.starts_with(prefix)).collect();
-    Writer::new(out).vector(&mine, |w, p| w.string(Some(p)));
 }
 
 fn who_am_i(shared: &Shared, ask: &Ask<'_>, out: &mut Vec<u8>) {
@@ -260,48 +253,4 @@ fn who_am_i(shared: &Shared, ask: &Ask<'_>, out: &mut Vec<u8>) {
         w.string(Some(&id.scheme));
         w.string(Some(if providers.knows(&id.scheme) { providers.user_name(id) } else { "" }));
     });
-}
-
-/// Parts are independent: a refused one is an error result among the others. Watch flags are ignored.
-/// An answer that is larger than a connection's queue may be is none.
-fn multi_read(
-    shared: &Shared,
-    store: &Store,
-    ask: &Ask<'_>,
-    ops: &[MultiOp<'_>],
-    out: &mut Vec<u8>,
-) -> Result<(), Code> {
-    if ops.iter().any(|o| part_of(o.op) != PartOf::MultiRead) {
-        return Err(Code::MarshallingError);
-    }
-    let start = out.len();
-    for part in ops {
-        if out.len() - start > OUTGOING_HARD {
-            return Err(Code::MarshallingError);
-        }
-        let (path, children) = match &part.request {
-            Request::GetData { path, .. } => (path, false),
-            Request::GetChildren { path, .. } => (path, true),
-            _ => return Err(Code::MarshallingError),
-        };
-        match readable(shared, store, ask, part.op, path) {
-            Ok(node) => {
-                write_multi_header(out, part.op.number(), 0);
-                if children {
-                    write_children(&node, out);
-                } else {
-                    write_data(&node, out);
-                }
-            }
-            Err(code) => {
-                if shared.audited() {
-                    audit::refused_read(shared, &Ask { op: part.op, ..*ask }, path, code);
-                }
-                write_multi_header(out, crate::proto::MULTI_END, code.number());
-                Writer::new(out).i32(code.number());
-            }
-        }
-    }
-    write_multi_end(out);
-    Ok(())
 }

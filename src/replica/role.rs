@@ -77,6 +77,7 @@ impl Node {
         } else {
             self.shared.discard(sessions.len(), sessions);
         }
+        self.end_admission(now);
         (self.applied.behind, self.applied.stop) = (false, None);
         self.reaper = Reaper::new(now.mono, self.shared.config.container_interval);
     }
@@ -108,7 +109,10 @@ impl Node {
     /// go, as at a start.
     pub fn restored(&mut self, recovered: Recovered, now: Now) {
         assert!(matches!(self.role, RoleState::Alone), "members take their state from their leader");
-        assert!(!self.applied.behind, "a database is replaced when nothing is under way");
+        assert!(
+            !self.applied.behind && !self.is_admitting(),
+            "a database is replaced when nothing is under way"
+        );
         self.stop_serving("the database was restored from a snapshot");
         self.pipeline.clear();
         let Recovered { mut tree, sessions } = recovered;
@@ -148,6 +152,7 @@ impl Node {
     fn begin(&mut self, now: Now) {
         debug_assert!(!matches!(self.role, RoleState::Alone), "a standalone server has no other role");
         self.look(now);
+        while self.fast_forward_multi() {}
         self.pipeline.clear();
     }
 

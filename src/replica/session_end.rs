@@ -22,7 +22,9 @@ impl Node {
     /// Does the session have more ephemerals than one transaction may take away?
     pub(super) fn ends_in_portions(&self, id: SessionId) -> bool {
         let held = self.shared.store().tree.ephemerals_of(id.0);
-        held > self.shared.config.ephemerals_at_once && !mutant::on("large-session-ends-at-once")
+        let most = self.shared.config.ephemerals_at_once;
+        (held > most || self.proposer.outstanding.has_more_owned(id.0, most))
+            && !mutant::on("large-session-ends-at-once")
     }
 
     /// Begins to end such a session.
@@ -53,6 +55,7 @@ impl Node {
     pub(super) fn continue_ends(&mut self, now: Now) {
         let step = self.step_end();
         while self.work < step
+            && !self.proposer.outstanding.has_needless()
             && self.sessions.ends.is_due(self.applied.last())
             && let Some(end) = self.sessions.ends.0.pop_front()
         {

@@ -11,8 +11,8 @@ use super::observe::{Event, Observe};
 use super::store::Store;
 use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES};
 use crate::session::Tracker;
-use crate::types::ConnId;
 use crate::types::decision::Decision;
+use crate::types::{ConnId, mutant};
 use crate::watch::Watches;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::HashMap;
@@ -74,16 +74,19 @@ impl Shared {
         &self.config
     }
 
-    /// The state, for as long as the guard lives: keep it short, applying waits for it.
+    /// The state, for as long as the guard lives: keep it short, applying waits for it. It may show the first parts of a
+    /// long multi.
     pub fn store(&self) -> RwLockReadGuard<'_, Store> {
         self.store.read()
     }
 
-    /// The state, if a client may see it now. Otherwise its request has to wait in the core for the events of the last change.
+    /// The state, if a client may see it now. Otherwise its request has to wait in the core for the rest of a multi,
+    /// or for the events of the last change.
     #[inline]
     pub(super) fn store_for_clients(&self) -> Option<RwLockReadGuard<'_, Store>> {
         let store = self.store.read();
-        (!self.delivering.load(Ordering::Acquire)).then_some(store)
+        let whole = store.tree.is_whole() || mutant::on("multi-read-midway");
+        (whole && !self.delivering.load(Ordering::Acquire)).then_some(store)
     }
 
     /// The state for a change that is no transaction (beginning and ending a snapshot).

@@ -45,9 +45,13 @@ impl SnapshotTask {
 }
 
 impl Shared {
-    /// Fixes the point in time. Costs a copy of the session table, not of the tree.
-    pub fn begin_snapshot(&self) -> SnapshotTask {
+    /// Fixes the point in time. Costs a copy of the session table, not of the tree. `None` between the portions of a
+    /// multi: it is to be tried again.
+    pub fn begin_snapshot(&self) -> Option<SnapshotTask> {
         let mut store = self.store_mut();
+        if !store.tree.is_whole() {
+            return None;
+        }
         let mut sessions: Vec<(i64, i32)> = store.sessions.iter().map(|(id, t)| (*id, *t)).collect();
         let cursor = store.tree.begin_snapshot();
         // Applying waits for no more than the copy.
@@ -56,7 +60,7 @@ impl Shared {
         if mutant::on("snapshot-without-sessions") {
             sessions.clear();
         }
-        SnapshotTask { cursor, sessions }
+        Some(SnapshotTask { cursor, sessions })
     }
 
     /// Appends about `budget` bytes of encoded znodes, parents first; false when that was all.

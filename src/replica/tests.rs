@@ -8,6 +8,7 @@ mod learner;
 mod listing;
 mod local;
 mod login;
+mod long;
 mod order;
 mod rights;
 mod roles;
@@ -19,12 +20,13 @@ use crate::config::Settings;
 use crate::disk::{Durable, Synced};
 use crate::error::Code;
 use crate::jute::{Reader, Writer, records};
+use crate::peer::Touch;
 use crate::proto::{
     AddWatchMode, ConnectRequest, ConnectResponse, CreateKind, MultiOp, OpCode, Proof, ReplyHeader, Request,
     RequestHeader, WatcherEvent, xid,
 };
 use crate::tree::Tree;
-use crate::types::{Acl, ConnId, Id, Instant, Now, ServerId, Zxid, perms};
+use crate::types::{Acl, ConnId, Id, Instant, LinkId, Now, ServerId, Zxid, perms};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -128,6 +130,27 @@ impl World {
         }
     }
 
+    /// Takes steps, and syncs, until nothing is left; how many.
+    fn work_off(&mut self) -> usize {
+        let step = |_: &usize| {
+            self.sync();
+            let busy = self.node.is_behind() || self.node.is_admitting();
+            if busy {
+                self.node.handle_timeout(self.now);
+            }
+            busy
+        };
+        (0..10_000).take_while(step).count()
+    }
+
+    /// What this leader says of a session that a learner asks about.
+    fn revalidate(&mut self, link: LinkId, touch: Touch) -> bool {
+        let mut words = Vec::new();
+        self.node.revalidate(link, touch, self.now);
+        self.node.take_revalidations(&mut words);
+        words.pop().expect("an answer").1.valid
+    }
+
     /// Sends a connect request.
     fn ask_session(&mut self, session_id: i64, password: Vec<u8>, read_only: bool) -> Arc<Conn> {
         let conn = self.dial();
@@ -187,7 +210,7 @@ impl World {
     /// One request, synced, its reply's header and body; events that came before it are dropped.
     fn ask(&mut self, conn: &Arc<Conn>, op: OpCode, request: &Request<'_>) -> (ReplyHeader, Vec<u8>) {
         self.send(conn, 7, op, request);
-        self.sync();
+        self.work_off();
         let frame = self.frames(conn).pop().expect("a reply");
         let mut r = Reader::new(&frame);
         let header = ReplyHeader::decode(&mut r).unwrap();

@@ -15,7 +15,7 @@ use super::observe::Event;
 use super::shared::Shared;
 use crate::auth::rules::event_bits;
 use crate::auth::{Caller, any_of};
-use crate::limits::{WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
+use crate::limits::{CHANGES_AT_ONCE, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
 use crate::proto::event_frame;
 use crate::tree::Change;
 use crate::types::{ConnId, mutant};
@@ -33,8 +33,10 @@ const EVENTS_A_WRITE: usize = 64;
 /// The notifications of the last applied transaction.
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
+    /// Changes of the parts of a long multi that are applied so far.
+    collected: Vec<Change<'static>>,
     /// Changes that are left for later steps.
-    rest: Vec<Change<'static>>,
+    rest: std::vec::IntoIter<Change<'static>>,
     /// Watchers of the change whose turn it is.
     hits: Vec<ConnId>,
     /// How many of them had their turn.
@@ -64,21 +66,34 @@ impl Delivery {
         if finished == changes.len() {
             dirty_conns.append(&mut self.to_wake);
         } else {
+            self.collect(&changes[finished..]);
+            self.begin_collected(shared);
             self.unsent = shared.config.events_at_once;
-            self.rest.extend(changes[finished..].iter().map(Change::to_static));
-            shared.delivering.store(true, Ordering::Release);
         }
         work
+    }
+
+    /// Keeps changes of which nobody may hear before their transaction is whole.
+    pub fn collect(&mut self, changes: &[Change<'_>]) {
+        self.collected.extend(changes.iter().map(Change::to_static));
+    }
+
+    /// Those are told from the next step on. The store is held for writing.
+    pub fn begin_collected(&mut self, shared: &Shared) {
+        if !self.collected.is_empty() && !mutant::on("event-lost") {
+            self.rest = std::mem::take(&mut self.collected).into_iter();
+            shared.delivering.store(true, Ordering::Release);
+        }
     }
 
     /// Tells the next portion of those who are left, while the store is held for writing. Returns units of work.
     pub fn resume(&mut self, shared: &Shared, dirty_conns: &mut Vec<Arc<Conn>>) -> u64 {
         let mut rest = std::mem::take(&mut self.rest);
-        let (finished, work) = self.step(shared, &rest);
+        let (finished, work) = self.step(shared, rest.as_slice());
         if finished == rest.len() {
             self.end(shared, dirty_conns);
         } else {
-            rest.drain(..finished);
+            rest.by_ref().take(finished).for_each(drop);
             self.rest = rest;
             self.unsent += shared.config.events_at_once;
             if self.unsent >= self.to_wake.len() * EVENTS_A_WRITE {
@@ -99,14 +114,14 @@ impl Delivery {
     /// Are notifications left for later steps?
     #[inline]
     pub fn is_unfinished(&self) -> bool {
-        !self.rest.is_empty()
+        self.rest.len() > 0
     }
 
     /// Queues a portion of notifications: how many changes are finished then, and units of work.
     fn step(&mut self, shared: &Shared, changes: &[Change<'_>]) -> (usize, u64) {
         let limit = if mutant::on("events-at-once") { usize::MAX } else { shared.config.events_at_once };
         let (mut finished, mut queued, woken) = (0, 0, self.to_wake.len());
-        for change in changes {
+        for change in changes.iter().take(CHANGES_AT_ONCE) {
             if self.served == self.hits.len() {
                 self.hits.clear();
                 (self.served, self.told, self.withheld) = (0, 0, 0);

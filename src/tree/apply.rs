@@ -6,6 +6,7 @@
 //!   answered by a code and changes nothing more than Java changes.
 //! * A multi is applied whole or, when it carries an error, not at all.
 //! * The last zxid moves when the whole transaction is in.
+//! * Between the portions of a multi the tree is not whole ([`Tree::is_whole`]): no other transaction and no snapshot begins.
 
 use super::edit::NewNode;
 use super::{AclList, Tree};
@@ -16,6 +17,7 @@ use crate::txn::{CreateTxn, SubTxn, Txn, TxnHeader, kind};
 use crate::types::mode::CONTAINER_OWNER;
 use crate::types::{Owner, Stat, Zxid};
 use std::borrow::Cow;
+use std::ops::Range;
 
 /// What came of a transaction (`ProcessTxnResult`).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,6 +41,17 @@ impl Applied {
             Err(code) => Applied::code(code),
         }
     }
+}
+
+/// How far a multi is applied.
+#[derive(Debug)]
+pub(super) struct MultiProgress {
+    zxid: Zxid,
+    /// Parts that had their turn.
+    done: usize,
+    failed: bool,
+    after_error: bool,
+    results: Applied,
 }
 
 /// One change that watches may want to know of.
@@ -89,18 +102,42 @@ impl<'t> Changes<'t> {
 }
 
 impl Tree {
-    /// Applies a transaction and appends what changed to `changes`.
+    /// Applies a transaction, or what portions have left of it, and appends what changed to `changes`.
     pub fn apply<'t>(&mut self, h: &TxnHeader, txn: &'t Txn, changes: &mut Changes<'t>) -> Applied {
         self.free_rests();
         let applied = match txn {
-            Txn::Multi(parts) => self.apply_multi(h, parts, changes),
-            _ => self.apply_one(h, h.kind, txn, changes),
+            Txn::Multi(parts) => self.apply_parts(h, parts, usize::MAX, changes).results,
+            _ => {
+                assert!(self.is_whole(), "a transaction is applied in the middle of a multi");
+                self.apply_one(h, h.kind, txn, changes)
+            }
         };
         if h.zxid > self.last_zxid {
             self.last_zxid = h.zxid;
         }
         self.log_digest(h.zxid);
         applied
+    }
+
+    /// Applies up to `most` parts of a multi: which ones, and their results. Behind the last portion [`Tree::apply`]
+    /// ends the transaction.
+    pub fn apply_portion<'t>(
+        &mut self,
+        h: &TxnHeader,
+        parts: &'t [SubTxn],
+        most: usize,
+        changes: &mut Changes<'t>,
+    ) -> (Range<usize>, &[(i32, Applied)]) {
+        let first = self.multi.as_ref().map_or(0, |multi| multi.done);
+        let progress = self.apply_parts(h, parts, most, changes);
+        let multi = self.multi.insert(progress);
+        (first..multi.done, &multi.results.parts[first..])
+    }
+
+    /// Is it the state after [`Tree::last_zxid`], without the first parts of a multi?
+    #[inline]
+    pub fn is_whole(&self) -> bool {
+        self.multi.is_none()
     }
 
     /// What came of a transaction is told: the memory of a multi's results serves the next one.
@@ -158,34 +195,51 @@ impl Tree {
         Applied::stat(self.create(&c.path, &new, changes))
     }
 
-    fn apply_multi<'t>(&mut self, h: &TxnHeader, parts: &'t [SubTxn], changes: &mut Changes<'t>) -> Applied {
+    fn begin_multi(&mut self, h: &TxnHeader, parts: &[SubTxn]) -> MultiProgress {
         let failed = parts.iter().any(|p| p.kind == kind::ERROR);
-        let mut all = Applied { code: Code::Ok, stat: None, parts: std::mem::take(&mut self.spare_parts) };
-        all.parts.reserve(parts.len());
+        let mut results =
+            Applied { code: Code::Ok, stat: None, parts: std::mem::take(&mut self.spare_parts) };
+        results.parts.reserve(parts.len());
+        MultiProgress { zxid: h.zxid, done: 0, failed, after_error: false, results }
+    }
+
+    fn apply_parts<'t>(
+        &mut self,
+        h: &TxnHeader,
+        parts: &'t [SubTxn],
+        most: usize,
+        changes: &mut Changes<'t>,
+    ) -> MultiProgress {
+        let mut multi = self.multi.take().unwrap_or_else(|| self.begin_multi(h, parts));
+        assert_eq!(multi.zxid, h.zxid, "a multi is applied in the middle of another one");
+        let portion = &parts[multi.done..][..most.min(parts.len() - multi.done)];
+        multi.done += portion.len();
         if changes.heard() {
-            changes.all.reserve(parts.len());
+            changes.all.reserve(portion.len());
         }
-        let mut after_error = false;
-        for part in parts {
+        for part in portion {
             let (k, one) = match &part.txn {
                 Txn::Error { err } => {
-                    after_error = true;
+                    multi.after_error = true;
                     (kind::ERROR, Applied::code(error_code(*err)))
                 }
-                _ if failed => {
-                    let code = if after_error { Code::RuntimeInconsistency } else { Code::Ok };
+                _ if multi.failed => {
+                    let code = if multi.after_error { Code::RuntimeInconsistency } else { Code::Ok };
                     (kind::ERROR, Applied::code(code))
                 }
                 txn if in_multi(part.kind) => (part.kind, self.apply_one(h, part.kind, txn, changes)),
                 // No leader makes such a part; Java stops here too.
-                _ => break,
+                _ => {
+                    multi.done = parts.len();
+                    break;
+                }
             };
-            if all.code == Code::Ok {
-                all.code = one.code;
+            if multi.results.code == Code::Ok {
+                multi.results.code = one.code;
             }
-            all.parts.push((k, one));
+            multi.results.parts.push((k, one));
         }
-        all
+        multi
     }
 }
 

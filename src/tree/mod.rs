@@ -59,6 +59,7 @@ pub use view::NodeView;
 use crate::limits::DIGEST_LOG;
 use crate::types::{Owner, Zxid, mutant};
 use acl::AclTable;
+use apply::MultiProgress;
 use node::ROOT;
 use owners::Owners;
 use quota::QuotaPaths;
@@ -113,6 +114,8 @@ pub struct Tree {
     data_size: i64,
     /// See [`Tree::take_back`].
     spare_parts: Vec<(i32, Applied)>,
+    /// See [`Tree::apply_portion`].
+    multi: Option<MultiProgress>,
 }
 
 impl Tree {
@@ -143,6 +146,7 @@ impl Tree {
             last_zxid: Zxid::ZERO,
             data_size: 0,
             spare_parts: Vec::new(),
+            multi: None,
             cfg,
         };
         tree.acls.hold(acl::OPEN_SLOT);
@@ -257,7 +261,8 @@ impl Tree {
         self.visited.swap(0, Relaxed)
     }
 
-    fn note_visited(&self, entries: usize) {
+    /// A reader has gone through so many entries: see [`Tree::take_visited`].
+    pub fn note_visited(&self, entries: usize) {
         self.visited.fetch_add(entries as u64, Relaxed);
     }
 
@@ -280,6 +285,12 @@ impl Tree {
     /// A session's ephemeral nodes.
     pub fn ephemeral_nodes(&self, session: i64) -> impl Iterator<Item = NodeView<'_>> {
         self.owners.of_session(session).map(|id| NodeView::new(self, id))
+    }
+
+    /// The same from one of them on, in the same order.
+    pub fn ephemeral_nodes_from(&self, session: i64, first: NodeId) -> impl Iterator<Item = NodeView<'_>> {
+        let own = self.owners.ephemerals_from((session, first.0)).take_while(move |(of, _)| *of == session);
+        own.map(|(_, id)| NodeView::new(self, id))
     }
 
     /// How many ephemeral nodes a session has.

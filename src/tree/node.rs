@@ -19,7 +19,7 @@ const NULL: u32 = u32::MAX;
 
 /// A znode's number: valid until the node is deleted, so never kept beyond the read
 /// lock under which it was found.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, PartialOrd, Ord)]
 pub struct NodeId(pub(super) u32);
 
 /// A znode. The fields of its stat stand here one by one: as a nested struct they

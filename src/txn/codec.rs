@@ -118,17 +118,64 @@ fn create_head<S: Sink + ?Sized>(w: &mut Writer<'_, S>, c: &CreateTxn) {
 /// Decodes one log entry: header, body and, when bytes are left, the digest.
 pub fn decode(bytes: &[u8]) -> Result<Record, TxnError> {
     let mut r = Reader::new(bytes);
-    let header = TxnHeader {
+    let header = header(&mut r)?;
+    let txn = body(header.kind, &mut r, false)?;
+    Ok(Record { header, txn, digest: digest(&mut r)? })
+}
+
+/// As [`decode`], but the parts of a multi of more than `most` are only checked, and come apart from it. That needs no
+/// memory for them.
+#[inline]
+pub fn decode_lazily(bytes: &Bytes, most: usize) -> Result<(Record, Option<Box<UnreadParts>>), TxnError> {
+    let mut r = Reader::new(bytes);
+    let header = header(&mut r)?;
+    let count = if header.kind == kind::MULTI { usize::try_from(r.clone().i32()?).unwrap_or(0) } else { 0 };
+    if count <= most || count > MULTI_OPS {
+        let txn = body(header.kind, &mut r, false)?;
+        return Ok((Record { header, txn, digest: digest(&mut r)? }, None));
+    }
+    r.i32()?;
+    let unread = UnreadParts { bytes: bytes.slice_ref(r.rest()), left: count };
+    (0..count).try_for_each(|_| part(&mut r).map(drop))?;
+    let txn = Txn::Multi(Vec::with_capacity(count));
+    Ok((Record { header, txn, digest: digest(&mut r)? }, Some(Box::new(unread))))
+}
+
+/// Parts of a multi that are known to be readable.
+#[derive(Debug)]
+pub struct UnreadParts {
+    bytes: Bytes,
+    left: usize,
+}
+
+impl UnreadParts {
+    /// How many there are.
+    pub fn left(&self) -> usize {
+        self.left
+    }
+
+    /// Moves up to `most` of them behind `into`.
+    pub fn read(&mut self, most: usize, into: &mut Vec<SubTxn>) {
+        let (mut r, count) = (Reader::new(&self.bytes), most.min(self.left));
+        into.extend((0..count).map(|_| part(&mut r).expect("it was read once before")));
+        (self.bytes, self.left) = (self.bytes.slice_ref(r.rest()), self.left - count);
+    }
+}
+
+#[inline]
+fn header(r: &mut Reader<'_>) -> Result<TxnHeader, JuteError> {
+    Ok(TxnHeader {
         client_id: r.i64()?,
         cxid: r.i32()?,
         zxid: Zxid(r.i64()?),
         time: r.i64()?,
         kind: r.i32()?,
-    };
-    let txn = body(header.kind, &mut r, false)?;
-    let digest =
-        if r.remaining() >= 12 { Some(TxnDigest { version: r.i32()?, digest: r.i64()? }) } else { None };
-    Ok(Record { header, txn, digest })
+    })
+}
+
+#[inline]
+fn digest(r: &mut Reader<'_>) -> Result<Option<TxnDigest>, JuteError> {
+    Ok(if r.remaining() >= 12 { Some(TxnDigest { version: r.i32()?, digest: r.i64()? }) } else { None })
 }
 
 /// Decodes a body alone.
@@ -200,22 +247,26 @@ fn multi(r: &mut Reader<'_>) -> Result<Txn, TxnError> {
     }
     let mut failure = None;
     let parts = r.vector(|r| {
-        let kind = r.i32()?;
-        let bytes = r.buffer()?.ok_or(JuteError::Null("part of a multi"))?;
-        match body(kind, &mut Reader::new(bytes), true) {
-            Ok(txn) => Ok(SubTxn { kind, txn }),
-            Err(TxnError::Jute(e)) => Err(e),
-            Err(other) => {
+        let kind = r.clone().i32()?;
+        part(r).map_err(|e| match e {
+            TxnError::Jute(e) => e,
+            other => {
                 failure = Some(other);
-                Err(JuteError::Value("type of a part", i64::from(kind)))
+                JuteError::Value("type of a part", i64::from(kind))
             }
-        }
+        })
     });
     match (parts, failure) {
         (Ok(parts), _) => Ok(Txn::Multi(parts.unwrap_or_default())),
         (Err(_), Some(other)) => Err(other),
         (Err(e), None) => Err(e.into()),
     }
+}
+
+fn part(r: &mut Reader<'_>) -> Result<SubTxn, TxnError> {
+    let kind = r.i32()?;
+    let bytes = r.buffer()?.ok_or(JuteError::Null("part of a multi"))?;
+    Ok(SubTxn { kind, txn: body(kind, &mut Reader::new(bytes), true)? })
 }
 
 #[cfg(test)]
@@ -301,6 +352,21 @@ mod tests {
             bytes[flip % n] ^= with;
             bytes.truncate(cut.min(n));
             let _ = decode(&bytes);
+        }
+
+        #[test]
+        fn lazy_decoding_takes_and_refuses_the_same(cut in 0usize..200, flip in 0usize..200, with: u8) {
+            let mut bytes = every_kind()[12].to_bytes();
+            let n = bytes.len();
+            bytes[flip % n] ^= if flip < n { with } else { 0 };
+            bytes.truncate(cut.min(n));
+            let lazy = decode_lazily(&Bytes::from(bytes.clone()), 1).ok().map(|(mut record, unread)| {
+                if let (Txn::Multi(parts), Some(mut unread)) = (&mut record.txn, unread) {
+                    (0..unread.left()).for_each(|_| unread.read(1, parts));
+                }
+                record
+            });
+            prop_assert_eq!(lazy, decode(&bytes).ok());
         }
     }
 }

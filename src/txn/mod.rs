@@ -10,7 +10,7 @@ mod codec;
 pub mod measure;
 pub mod snapshot;
 
-pub use codec::{TxnError, decode, decode_body, encode, encode_body};
+pub use codec::{TxnError, UnreadParts, decode, decode_body, decode_lazily, encode, encode_body};
 
 use crate::limits::CLOSE_PATHS_BYTES;
 use crate::types::{Acl, Zxid};

@@ -112,6 +112,10 @@ pub const ALL: &[(&str, &str)] = &[
     ("log-searched-from-start", "a learner's place is found by reading the whole log segment"),
     ("held-reads-at-once", "a follower answers all reads behind a write in one step"),
     ("events-at-once", "all notifications of a transaction are queued in one step"),
+    ("multi-admitted-at-once", "all parts of a multi are admitted in one step"),
+    ("multi-applied-at-once", "all parts of a multi are applied in one step"),
+    ("long-read-at-once", "getEphemerals and a multi-read are answered in one step"),
+    ("multi-read-midway", "a client reads between two steps of a multi"),
     ("digest-misloaded", "a snapshot is read with a wrong digest"),
 ];
 

@@ -34,6 +34,8 @@ pub mod op {
     pub const CHILDREN: i32 = 8;
     /// `multi`
     pub const MULTI: i32 = 14;
+    /// `multiRead`
+    pub const MULTI_READ: i32 = 22;
     /// `ping`
     pub const PING: i32 = 11;
     /// `setWatches`

@@ -25,6 +25,17 @@ pub fn fan_out(plan: &mut Plan) {
     (plan.shape.crowd, plan.shape.fan_out) = (300, true);
 }
 
+/// One multi makes 10,000 ephemerals.
+pub fn long_multi(plan: &mut Plan) {
+    crowds(plan);
+    (plan.shape.crowd, plan.shape.long_multi) = (2, true);
+}
+
+/// Every multi takes several steps, and clients read in between.
+pub fn small_steps(plan: &mut Plan) {
+    plan.shape.small_steps = true;
+}
+
 /// A follower's client fills every table, and that member misses the end of the long log afterwards.
 pub fn large_tables(plan: &mut Plan) {
     crowds(plan);
@@ -68,6 +79,12 @@ fn a_session_with_many_ephemerals_ends_in_portions() {
 #[test]
 fn the_notifications_of_one_transaction_are_queued_in_bounded_steps() {
     let summary = summary_of(0, fan_out);
+    assert!(summary.leaders == 1 && summary.longest_wait_ms < 1000, "{summary:?}");
+}
+
+#[test]
+fn a_long_multi_is_admitted_and_applied_in_bounded_steps() {
+    let summary = summary_of(0, long_multi);
     assert!(summary.leaders == 1 && summary.longest_wait_ms < 1000, "{summary:?}");
 }
 

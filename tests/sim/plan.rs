@@ -58,8 +58,12 @@ pub struct Shape {
     pub large_tables: bool,
     /// Do all its sessions watch a parent that gets hundreds of children by one transaction?
     pub fan_out: bool,
-    /// Is each notification a step of its own, as thousands of them are in production?
-    pub single_events: bool,
+    /// Does its first session send a multi with more parts than one step may take?
+    pub long_multi: bool,
+    /// Is each notification and each part of a multi a step of its own, as thousands of them are in production?
+    pub small_steps: bool,
+    /// Does a follower take commits that arrive together at once, as the server does where they are in one read?
+    pub commit_batches: bool,
 }
 
 impl Shape {
@@ -97,7 +101,9 @@ impl Shape {
             large_session: false,
             large_tables: false,
             fan_out: false,
-            single_events: seed % 9 == 5,
+            long_multi: false,
+            small_steps: seed % 9 == 5,
+            commit_batches: seed % 10 == 8,
         }
         .with_modes(&mut rng)
     }
@@ -123,7 +129,7 @@ pub struct Plan {
     pub seed: u64,
     /// The world.
     pub shape: Shape,
-    /// How far a learner that joins may lag.
+    /// How far a learner may lag.
     pub pace: Pace,
     /// Virtual time of the phase with faults.
     pub length: Time,
@@ -147,7 +153,11 @@ impl Plan {
         Plan {
             seed,
             shape: Shape::draw(seed),
-            pace: Pace::default(),
+            pace: if seed % 18 == 14 {
+                Pace { large: 100, lag: 100, ..Pace::default() }
+            } else {
+                Pace::default()
+            },
             length: 116 * SECOND,
             faults: None,
             print: false,

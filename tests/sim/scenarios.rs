@@ -6,7 +6,9 @@
 //! * A scenario is found by its seed, or else by one below [`SEEDS`], by one of the invariants it names.
 //! * Every defect stands in `types::mutant::ALL`.
 
-use crate::crowds::{crowds, fan_out, large_session, large_tables, large_tables_and_a_lost_leader};
+use crate::crowds::{
+    crowds, fan_out, large_session, large_tables, large_tables_and_a_lost_leader, long_multi, small_steps,
+};
 use crate::heap::{MS, SECOND};
 use crate::plan::Plan;
 use crate::sites::two_sites;
@@ -335,6 +337,12 @@ pub const ALL: &[Scenario] = &[
         .shaped(large_tables),
     row("all notifications of a transaction are queued in one step", "events-at-once", &["I15"], 0)
         .shaped(fan_out),
+    row("all parts of a multi are admitted in one step", "multi-admitted-at-once", &["I15"], 0)
+        .shaped(long_multi),
+    row("all parts of a multi are applied in one step", "multi-applied-at-once", &["I15"], 0)
+        .shaped(long_multi),
+    row("a multi-read is answered in one step", "long-read-at-once", &["I15"], 0).shaped(large_tables),
+    row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 0).shaped(small_steps),
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
     row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 11)
         .shaped(two_sites),

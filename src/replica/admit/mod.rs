@@ -13,6 +13,7 @@ mod multi;
 mod reconfig;
 mod update;
 
+pub(super) use multi::OpenMulti;
 pub use reconfig::Standing;
 
 use super::changes::{Mark, OutstandingChanges};
@@ -20,11 +21,11 @@ use super::config::ReplicaConfig;
 use super::observe::{Event, Observe};
 use super::store::Store;
 use super::txn_pool::TxnPool;
-use crate::auth::rules::{PartOf, part_of, rule};
+use crate::auth::rules::rule;
 use crate::auth::{Caller, Identities, any_of, fix_up, is_super};
 use crate::error::Code;
 use crate::jute::Reader;
-use crate::proto::{MultiOp, OpCode, Request};
+use crate::proto::{OpCode, Request};
 use crate::session::Tracker;
 use crate::txn::{DIGEST_VERSION, Record, SubTxn, Txn, TxnDigest, TxnHeader, kind};
 use crate::types::{Acl, SessionId, Zxid, mutant, path};
@@ -78,17 +79,19 @@ pub(super) enum Admitted {
     Txn(Record),
     /// Reply this; no zxid was taken.
     Refused(Code),
+    /// A multi needs more steps ([`Admission::resume`]); nothing else may be admitted before.
+    Open(Box<OpenMulti>),
 }
 
 impl Admission<'_> {
     /// Admits a client's write.
     pub fn admit(&mut self, op: OpCode, record: &Bytes) -> Admitted {
-        let mut r = Reader::new(record);
-        match (op, Request::decode(op, &mut r)) {
-            (OpCode::Multi, Ok(Request::Multi(ops))) => self.multi(ops, record),
-            (OpCode::Multi, _) => Admitted::Txn(self.failed(Code::MarshallingError)),
-            (_, Err(_)) => Admitted::Refused(Code::MarshallingError),
-            (_, Ok(mut request)) => match self.one(&mut request, record, None) {
+        if op == OpCode::Multi {
+            return self.multi(record);
+        }
+        match Request::decode(op, &mut Reader::new(record)) {
+            Err(_) => Admitted::Refused(Code::MarshallingError),
+            Ok(mut request) => match self.one(&mut request, record, None) {
                 Ok(SubTxn { kind, txn }) => Admitted::Txn(self.record(kind, txn)),
                 Err(NO_ROOM) => Admitted::Refused(NO_ROOM.0),
                 Err(Refusal(code)) => Admitted::Txn(self.failed(code)),
@@ -109,6 +112,14 @@ impl Admission<'_> {
     /// An error transaction with this code.
     pub fn failed(&self, code: Code) -> Record {
         Record { header: self.header(kind::ERROR), txn: Txn::Error { err: code.number() }, digest: None }
+    }
+
+    /// Turns a refusal into an error transaction: a learner waits for one, whatever it has forwarded.
+    pub fn logged_anyway(&self, admitted: Admitted) -> Admitted {
+        match admitted {
+            Admitted::Refused(code) => Admitted::Txn(self.failed(code)),
+            other => other,
+        }
     }
 
     fn header(&self, kind: i32) -> TxnHeader {
@@ -243,9 +254,4 @@ fn next_version(current: i32, expected: i32) -> Result<i32, Refusal> {
 /// A client's data, sharing its frame.
 fn share(frame: &Bytes, data: Option<&[u8]>) -> Option<Bytes> {
     data.map(|d| if d.is_empty() { Bytes::new() } else { frame.slice_ref(d) })
-}
-
-/// Are all parts of a multi writes?
-fn only_writes(ops: &[MultiOp<'_>]) -> bool {
-    ops.iter().all(|o| part_of(o.op) == PartOf::Multi)
 }

@@ -1,51 +1,108 @@
-//! Multi: all parts or none, under one zxid.
+//! Multi: all parts or none, under one zxid. A long one takes several steps.
 //!
 //! # Invariants
 //!
-//! * Every part sees the parts before it.
+//! * Every part sees the parts before it, and the same time and the same session as the first one.
 //! * After the first refusal nothing of the multi is left under way; the transaction holds
 //!   only error parts: the refusal's code, and RUNTIMEINCONSISTENCY for the parts after it.
+//! * A part that cannot be read, or that is no write, fails the whole request, also behind a refusal.
 
-use super::{Admission, Admitted, NO_ROOM, Refusal, only_writes};
+use super::super::changes::Mark;
+use super::{Admission, Admitted, NO_ROOM, Refusal};
+use crate::auth::rules::{PartOf, part_of};
 use crate::error::Code;
-use crate::proto::MultiOp;
+use crate::proto::MultiCursor;
 use crate::txn::{SubTxn, Txn, kind};
 use crate::types::mutant;
 use bytes::Bytes;
+use std::cell::OnceCell;
+
+/// Changes that a part records at most: its znode and the parent.
+const CHANGES_A_PART: usize = 2;
+
+/// A multi between two steps of its admission.
+pub(in crate::replica) struct OpenMulti {
+    progress: Progress,
+    frame: Bytes,
+    checked: OnceCell<Result<(), Refusal>>,
+    auth_room: usize,
+    wall_ms: i64,
+}
+
+struct Progress {
+    cursor: MultiCursor,
+    mark: Mark,
+    parts: Vec<SubTxn>,
+    /// The part that was refused, and why.
+    refused: Option<(usize, Code)>,
+    malformed: bool,
+    /// Parts that have become error parts.
+    errors: usize,
+}
 
 impl Admission<'_> {
-    pub(super) fn multi(&mut self, mut ops: Vec<MultiOp<'_>>, frame: &Bytes) -> Admitted {
-        if !only_writes(&ops) {
-            return Admitted::Txn(self.failed(Code::MarshallingError));
+    pub(super) fn multi(&mut self, frame: &Bytes) -> Admitted {
+        let (cursor, mark, parts) = (MultiCursor::default(), self.outstanding.mark(), self.txn_pool.list());
+        self.multi_step(Progress { cursor, mark, parts, refused: None, malformed: false, errors: 0 }, frame)
+    }
+
+    /// Takes the next step of a multi.
+    pub fn resume(&mut self, open: OpenMulti) -> Admitted {
+        (self.checked, self.auth_room, self.wall_ms) = (open.checked, open.auth_room, open.wall_ms);
+        self.multi_step(open.progress, &open.frame)
+    }
+
+    fn multi_step(&mut self, mut multi: Progress, frame: &Bytes) -> Admitted {
+        let most = self.config.portion("multi-admitted-at-once");
+        let is_read = self.admit_parts(&mut multi, frame, most);
+        let fails = multi.malformed || multi.refused.is_some();
+        if is_read && fails && mutant::on("multi-partial") {
+            multi.parts.truncate(1);
+        } else if !is_read || fails && !self.take_back(&mut multi, most) {
+            let (checked, auth_room, wall_ms) = (self.checked.clone(), self.auth_room, self.wall_ms);
+            let open = OpenMulti { progress: multi, frame: frame.clone(), checked, auth_room, wall_ms };
+            return Admitted::Open(Box::new(open));
         }
-        let mut mark = self.outstanding.mark();
-        let mut parts = self.txn_pool.list();
-        parts.reserve(ops.len());
-        let mut refused = None;
-        for op in &mut ops {
-            match self.one(&mut op.request, frame, Some(&mut mark)) {
-                Ok(part) => parts.push(part),
-                Err(Refusal(code)) => {
-                    refused = Some(code);
-                    break;
-                }
+        self.outstanding.keep(multi.mark);
+        match multi.refused {
+            _ if multi.malformed => Admitted::Txn(self.failed(Code::MarshallingError)),
+            Some((_, code)) if code == NO_ROOM.0 => Admitted::Refused(code),
+            _ => Admitted::Txn(self.record(kind::MULTI, Txn::Multi(multi.parts))),
+        }
+    }
+
+    /// Reads up to `most` parts, and admits those before a refusal; true when there are no more to read.
+    fn admit_parts(&mut self, multi: &mut Progress, frame: &Bytes, most: usize) -> bool {
+        for _ in 0..most {
+            if multi.malformed {
+                break;
+            }
+            match multi.cursor.next(frame) {
+                Ok(None) => return true,
+                Ok(Some(op)) if part_of(op.op) != PartOf::Multi => multi.malformed = true,
+                Ok(Some(_)) if multi.refused.is_some() => {}
+                Ok(Some(mut op)) => match self.one(&mut op.request, frame, Some(&mut multi.mark)) {
+                    Ok(part) => multi.parts.push(part),
+                    Err(Refusal(code)) => multi.refused = Some((multi.parts.len(), code)),
+                },
+                Err(_) => multi.malformed = true,
             }
         }
-        if refused.is_some() && mutant::on("multi-partial") {
-            parts.truncate(1);
-            return Admitted::Txn(self.record(kind::MULTI, Txn::Multi(parts)));
-        }
-        if let Some(code) = refused {
-            self.outstanding.undo(mark);
-            if code == NO_ROOM.0 {
-                return Admitted::Refused(code);
+        multi.malformed || multi.cursor.is_at_end(frame)
+    }
+
+    /// Undoes up to `most` parts, and turns as many into errors; true when that was all.
+    fn take_back(&mut self, multi: &mut Progress, most: usize) -> bool {
+        let undone = self.outstanding.undo(&mut multi.mark, most * CHANGES_A_PART);
+        let (failed, code) = multi.refused.unwrap_or((0, Code::MarshallingError));
+        let end = multi.cursor.count().min(multi.errors + most);
+        for i in std::mem::replace(&mut multi.errors, end)..end {
+            match multi.parts.get_mut(i) {
+                Some(part) => *part = error_part(i, failed, code),
+                None => multi.parts.push(error_part(i, failed, code)),
             }
-            let failed = parts.len();
-            parts = (0..ops.len()).map(|i| error_part(i, failed, code)).collect();
-        } else {
-            self.outstanding.keep(mark);
         }
-        Admitted::Txn(self.record(kind::MULTI, Txn::Multi(parts)))
+        undone && end == multi.cursor.count()
     }
 }
 

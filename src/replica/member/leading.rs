@@ -120,7 +120,8 @@ impl Member {
     fn propose(&mut self, now: Now) -> bool {
         self.node.take_appends(&mut self.appends);
         self.node.take_syncs(&mut self.syncs);
-        let worked = !self.appends.is_empty() || !self.syncs.is_empty();
+        self.node.take_revalidations(&mut self.revalidations);
+        let worked = !self.appends.is_empty() || !self.syncs.is_empty() || !self.revalidations.is_empty();
         let Phase::Leading(leader) = &mut self.phase else { return false };
         for proposal in self.appends.drain(..) {
             if leader.propose(&proposal, now.mono) {
@@ -129,6 +130,9 @@ impl Member {
         }
         for link in self.syncs.drain(..) {
             leader.sync(link);
+        }
+        for (link, word) in self.revalidations.drain(..) {
+            leader.revalidated(link, word);
         }
         worked
     }
@@ -147,10 +151,8 @@ impl Member {
                 self.propose(now);
             }
             LeaderOutput::Revalidate { link, touch, .. } => {
-                let word = self.node.revalidate(link, touch, now);
-                if let Phase::Leading(leader) = &mut self.phase {
-                    leader.revalidated(link, word);
-                }
+                self.node.revalidate(link, touch, now);
+                self.propose(now);
             }
             LeaderOutput::Touched { server, touches } => self.touched.push_back((server, touches)),
             LeaderOutput::NewConfig { ensemble, active: false, .. } => self.seen(&ensemble),
@@ -194,14 +196,14 @@ impl Member {
 
     /// Begins a learner's snapshot, which has to be that of this zxid. False when its connection had to end.
     fn begin_snapshot(&mut self, link: LinkId, zxid: Zxid, now: Now) -> bool {
-        let snapshot = OpenSnapshot::begin(&self.node.shared());
-        if snapshot.zxid() == zxid {
+        let shared = self.node.shared();
+        if let Some(snapshot) = OpenSnapshot::begin(&shared).filter(|snapshot| snapshot.zxid() == zxid) {
             self.outbox.packet(link, &Packet::bare(PacketKind::Snap, zxid));
             self.outbox.item(link, LinkItem::Snapshot(snapshot));
             self.sync_begins(link);
             return true;
         }
-        let why = format!("the tree is at {} and not at {zxid}: a bug", snapshot.zxid());
+        let why = format!("the tree is at {} and not at {zxid}: a bug", shared.store().tree.last_zxid());
         self.outbox.hang_up(link, why);
         let (leader, learner) = (LeaderInput::LinkLost { link }, LearnerInput::ObserverLost { link });
         self.role_input(leader, learner, now);

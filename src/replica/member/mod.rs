@@ -43,7 +43,7 @@ pub use status::MemberStatus;
 use super::{Conn, Event, Input, Node, Observe, Request, Shared, StorageState, ToLeader};
 use crate::disk::Durable;
 use crate::limits::HEARTBEAT_MS;
-use crate::peer::{Packet, PeerState, Touch};
+use crate::peer::{Packet, PeerState, Revalidation, Touch};
 use crate::types::ServerRole;
 use crate::types::{Generation, Instant, LinkId, Now, ServerId, Zxid};
 use crate::zab::leader::Leader;
@@ -125,6 +125,7 @@ pub struct Member {
     touched: VecDeque<(ServerId, Vec<Touch>)>,
     appends: Vec<Proposal>,
     syncs: Vec<LinkId>,
+    revalidations: Vec<(LinkId, Revalidation)>,
     to_leader: Vec<ToLeader>,
 }
 
@@ -179,6 +180,7 @@ impl Member {
             touched: VecDeque::new(),
             appends: Vec::new(),
             syncs: Vec::new(),
+            revalidations: Vec::new(),
             to_leader: Vec::new(),
             promises,
             membership,

@@ -16,9 +16,9 @@ pub struct OpenSnapshot {
 }
 
 impl OpenSnapshot {
-    /// Fixes the state as it is now.
-    pub fn begin(shared: &Arc<Shared>) -> OpenSnapshot {
-        OpenSnapshot { task: Some(shared.begin_snapshot()), shared: shared.clone() }
+    /// Fixes the state as it is now, unless that is in the middle of a multi.
+    pub fn begin(shared: &Arc<Shared>) -> Option<OpenSnapshot> {
+        Some(OpenSnapshot { task: Some(shared.begin_snapshot()?), shared: shared.clone() })
     }
 
     /// Its parts, for a sender that ends it by itself; `None` when it has ended.

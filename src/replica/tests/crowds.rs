@@ -22,9 +22,14 @@ fn much() -> Request<'static> {
     Request::Multi((0..=STEP_WORK).map(part).collect())
 }
 
+/// So that [`much`] is one transaction that fills a step.
+fn multis_at_once(config: &mut ReplicaConfig) {
+    config.parts_at_once = 2 * STEP_WORK as usize;
+}
+
 #[test]
 fn what_is_committed_is_applied_step_by_step_and_answered_in_order() {
-    let mut w = World::plain();
+    let mut w = World::new(multis_at_once);
     let (a, b) = (w.connect(), w.connect());
     w.send(&a, 1, OpCode::Multi, &much());
     w.send(&a, 2, OpCode::Create, &create("/a", 0));
@@ -41,7 +46,7 @@ fn what_is_committed_is_applied_step_by_step_and_answered_in_order() {
 
 #[test]
 fn a_learner_that_is_behind_answers_a_sync_later_and_stops_where_a_snapshot_begins() {
-    let mut e = Ensemble::plain(2);
+    let mut e = Ensemble::new(2, multis_at_once);
     let (a, c) = (e.connect(0), e.connect(1));
     e.send(0, &a, 1, OpCode::Multi, &much());
     e.send(0, &a, 2, OpCode::Create, &create("/a", 0));
@@ -98,14 +103,13 @@ fn few_long_multis_are_under_way_at_a_time() {
     let c = w.connect();
     (0..16).for_each(|xid| assert!(w.send(&c, xid, OpCode::Multi, &much())));
     assert!(w.shared.is_full(usize::MAX));
-    w.sync();
-    w.node.finish(w.now);
+    w.work_off();
     assert!(!w.shared.is_full(usize::MAX));
 }
 
 #[test]
 fn the_end_of_a_long_log_is_taken_in_steps() {
-    let mut w = World::member(1, |_| {});
+    let mut w = World::member(1, multis_at_once);
     w.node.lead(1, w.now);
     let conn = w.ask_session(0, vec![], false);
     w.node.handle_committed(w.node.last_proposed(), w.now);
@@ -128,7 +132,7 @@ fn sessions_that_fall_silent_together_end_some_at_a_time() {
     let mut most = 0;
     for _ in 0..40 {
         w.now.mono = w.node.poll_timeout().max(w.now.mono);
-        w.node.handle_timeout(w.now);
+        (0..3).for_each(|_| w.node.handle_timeout(w.now));
         most = most.max(w.node.under_way());
         assert!(w.node.poll_timeout() > w.now.mono || w.node.under_way() < CLOSES_UNDER_WAY);
         w.sync();
@@ -195,8 +199,7 @@ fn the_next_leader_renews_no_marked_session_and_ends_it() {
     let sessions = HashMap::from([(5, EXPIRED), (6, 4000)]);
     w.node.replace(Recovered { tree: Tree::new(w.shared.config().tree), sessions }, w.now);
     w.node.lead(3, w.now);
-    let lives = [5, 6]
-        .map(|id| w.node.revalidate(LinkId(2), Touch { session: SessionId(id), timeout: 4000 }, w.now).valid);
+    let lives = [5, 6].map(|id| w.revalidate(LinkId(2), Touch { session: SessionId(id), timeout: 4000 }));
     assert_eq!((lives, ticks_to_the_end(&mut w)), ([false, true], 1));
 }
 

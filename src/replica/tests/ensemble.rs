@@ -69,6 +69,9 @@ impl Ensemble {
                 None => self.down[link.0 as usize].push_back(Down::Sync),
             }
         }
+        let mut words = Vec::new();
+        self.members[0].node.take_revalidations(&mut words);
+        words.into_iter().for_each(|(link, word)| self.down[link.0 as usize].push_back(Down::Word(word)));
         for (member, up) in self.members.iter_mut().zip(&mut self.up).skip(1) {
             let mut out = Vec::new();
             member.node.take_to_leader(&mut out);
@@ -86,10 +89,7 @@ impl Ensemble {
             ToLeader::Request(request, identities) => {
                 leader.forwarded(link, request, identities.to_vec(), now)
             }
-            ToLeader::Revalidate(touch) => {
-                let word = leader.revalidate(link, touch, now);
-                self.down[i].push_back(Down::Word(word));
-            }
+            ToLeader::Revalidate(touch) => leader.revalidate(link, touch, now),
         }
         self.collect();
         true
@@ -137,6 +137,15 @@ impl Ensemble {
             if !busy {
                 return;
             }
+        }
+    }
+
+    /// Everything under way arrives, and every member takes all its steps.
+    pub fn work_off(&mut self) {
+        self.settle();
+        while let Some(w) = self.members.iter_mut().find(|w| w.node.is_behind() || w.node.is_admitting()) {
+            w.node.handle_timeout(w.now);
+            self.settle();
         }
     }
 

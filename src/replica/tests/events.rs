@@ -179,7 +179,7 @@ fn a_long_set_watches_behind_a_write_takes_several_steps() {
         assert!(e.commit());
         while e.down(1) {}
         let w = &mut e.members[member];
-        assert_eq!(w.shared.with_watches(|all| all.count()), 2 * WATCHES_SET_AT_ONCE, "member {member}");
+        assert_eq!(w.shared.with_watches(|all| all.count()), WATCHES_SET_AT_ONCE, "member {member}");
         assert!(xids(w, &conn) == [1] && steps(w) >= 3);
         assert_eq!(
             (xids(w, &conn), w.shared.with_watches(|all| all.count())),

@@ -357,6 +357,6 @@ fn a_leader_keeps_the_time_that_its_learners_tell() {
         assert_eq!(s.get(SessionId(77)).unwrap().timeout_ms, 9000);
         assert_eq!(s.len(), 1);
     });
-    assert!(w.node.revalidate(LinkId(8), touch, w.now).valid);
-    assert!(!w.node.revalidate(LINK, Touch { session: SessionId(1), timeout: 5 }, w.now).valid);
+    assert!(w.revalidate(LinkId(8), touch));
+    assert!(!w.revalidate(LINK, Touch { session: SessionId(1), timeout: 5 }));
 }

@@ -102,8 +102,7 @@ impl<D: Disk> SnapshotThread<D> {
 
     /// Writes one snapshot; its name and size, or nothing if the server ends meanwhile.
     fn snapshot(&self, begun: Instant) -> Result<Option<(Written, u64)>> {
-        let dir = self.dirs.snap();
-        let mut job = SnapshotJob::begin(&self.shared, &self.disk, &dir, &self.rules, &self.branch)?;
+        let Some(mut job) = self.begin()? else { return Ok(None) };
         loop {
             self.yield_to_writes();
             let more = job.step(SNAPSHOT_STEP)?;
@@ -118,6 +117,18 @@ impl<D: Disk> SnapshotThread<D> {
         let (zxid, bytes) = (job.zxid(), job.written());
         let path = job.finish()?.get().path.clone();
         Ok(Some((Written { path, zxid }, bytes)))
+    }
+
+    /// Waits until the tree is between two transactions; nothing if the server ends meanwhile.
+    fn begin(&self) -> Result<Option<SnapshotJob<D>>> {
+        let dir = self.dirs.snap();
+        loop {
+            let job = SnapshotJob::begin(&self.shared, &self.disk, &dir, &self.rules, &self.branch)?;
+            if job.is_some() || self.ending.load(Ordering::Relaxed) {
+                return Ok(job);
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
     }
 
     fn yield_to_writes(&self) {

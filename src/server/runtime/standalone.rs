@@ -65,6 +65,7 @@ impl StateMachine for Standalone {
     fn handle_timeout(&mut self, now: Now) {
         if self.front.is_suspended() {
             self.node.catch_up(now);
+            self.node.continue_admission(now);
         } else {
             self.node.handle_timeout(now);
         }
@@ -72,8 +73,8 @@ impl StateMachine for Standalone {
 
     fn poll_timeout(&self) -> Instant {
         match self.failed || self.front.is_suspended() {
-            // What is committed is applied also while nobody is served: a restore waits for it.
-            true if self.node.is_behind() && !self.failed => Instant::default(),
+            // What is under way ends also while nobody is served: a restore waits for it.
+            true if (self.node.is_behind() || self.node.is_admitting()) && !self.failed => Instant::default(),
             true => Instant(u64::MAX),
             false => self.node.poll_timeout(),
         }

@@ -117,7 +117,7 @@ pub const EVENTS: &[Event] = &[
     },
     Event {
         id: "one-request",
-        title: "what is one step by itself: a multi of 1 MB, and getEphemerals of the 100,000 that such multis made",
+        title: "multis of 1 MB make 100,000 ephemerals, change them, fail, and read them; then getEphemerals",
         run: requests::ask_for_most,
         ..USUAL
     },

@@ -59,13 +59,31 @@ pub fn pipeline(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     Ok(Outcome { notes: vec![format!("{} writes", writers.len() * depth * rounds)] })
 }
 
+/// Creates that fit into one request.
+const MOST_CREATES: usize = 18_000;
+
+/// The longest requests of each kind, at a follower, with a watcher of all that they change.
 pub fn ask_for_most(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
-    let mut session = Session::open(scene.leader()?)?;
+    let mut watcher = Session::open(scene.leader()?)?;
+    watcher.expect(&wire::add_persistent_watch("/"), &[])?;
+    let mut session = Session::open(scene.trio.follower()?)?;
     let paths: Vec<String> = (0..scene.count(100_000)).map(|n| format!("/{n}")).collect();
-    for paths in paths.chunks(18_000) {
+    for paths in paths.chunks(MOST_CREATES) {
         session.expect(&wire::multi_create(paths, b"", EPHEMERAL), &[])?;
     }
-    let bytes =
+    let some = &paths[..paths.len().min(2 * MOST_CREATES)];
+    session.expect(&wire::multi_set(some, b""), &[])?;
+    // Its last part fails.
+    let taken_back: Vec<String> =
+        (1..MOST_CREATES).map(|n| format!("/b{n}")).chain(["/0".to_owned()]).collect();
+    session.expect(&wire::multi_create(&taken_back, b"", EPHEMERAL), &[])?;
+    let reads = wire::request(0, op::MULTI_READ, |out| {
+        let parts = some.iter().map(|path| (op::GET, path.as_str())).chain([(op::CHILDREN, "/")]);
+        parts.for_each(|(code, path)| _ = out.int(code).bool(false).int(-1).buf(path.as_bytes()).bool(false));
+        out.int(-1).bool(true).int(-1);
+    });
+    let read = crowd::read_through(&mut session, &reads)?;
+    let listed =
         crowd::read_through(&mut session, &wire::request(0, op::EPHEMERALS, |out| _ = out.buf(b"/")))?;
-    Ok(Outcome { notes: vec![format!("{} kB of paths", bytes / 1000)] })
+    Ok(Outcome { notes: vec![format!("multi-read {} kB, getEphemerals {} kB", read / 1000, listed / 1000)] })
 }

@@ -291,8 +291,9 @@ impl World {
         }
         if due && self.job.is_none() {
             let dir = self.dirs.snap();
-            self.job =
-                SnapshotJob::begin(&self.shared, &self.disk, &dir, &self.rules, &Branch::default()).ok();
+            self.job = SnapshotJob::begin(&self.shared, &self.disk, &dir, &self.rules, &Branch::default())
+                .ok()
+                .flatten();
         }
     }
 

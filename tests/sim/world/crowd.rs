@@ -107,6 +107,9 @@ impl World {
                 self.crowd_sends(&first, &creates(2 + n as i32, &format!("/first-{n}"), EPHEMERALS_OF_FIRST));
             }
         }
+        if let Some(first) = self.crowd.conns.first().cloned().filter(|_| self.plan.shape.long_multi) {
+            self.crowd_sends(&first, &creates(2, "/long", TABLE));
+        }
         self.crowd_fills_tables();
         self.crowd_fans_out();
     }
@@ -149,6 +152,8 @@ impl World {
         self.crowd_sends(&conn, &frame(1, OpCode::GetChildren, &list));
         let count = Request::GetAllChildrenNumber { path: "/table".into() };
         self.crowd_sends(&conn, &frame(1, OpCode::GetAllChildrenNumber, &count));
+        let lists = Request::MultiRead(vec![MultiOp { op: OpCode::GetChildren, request: list }]);
+        self.crowd_sends(&conn, &frame(1, OpCode::MultiRead, &lists));
         if let Some(process) = &self.machines[self.crowd.who].process {
             assert!(process.shared.store().tree.world_writable() >= TABLE as u64, "the tables were filled");
         }

@@ -206,7 +206,8 @@ impl World {
         let disk = self.machines[who].disk.clone();
         let Some(p) = &mut self.machines[who].process else { return };
         if p.job.is_none() {
-            p.job = SnapshotJob::begin(&p.shared, &disk, &dir, &self.rules, &p.worker.branch()).ok();
+            p.job =
+                SnapshotJob::begin(&p.shared, &disk, &dir, &self.rules, &p.worker.branch()).ok().flatten();
             self.heap.after(MS, Event::Step { who, life });
         }
     }

@@ -265,7 +265,7 @@ impl World {
 
     /// Takes whole packets, and snapshots, out of what has arrived.
     fn read(&mut self, who: Who, link: u64) {
-        let life = self.machines[who].life;
+        let (life, batches) = (self.machines[who].life, self.plan.shape.commit_batches);
         loop {
             let Some(l) = self.link(who, link) else { return };
             if l.receiver.is_some() {
@@ -279,6 +279,9 @@ impl World {
                 Ok(None) => return,
                 Err(e) => panic!("a packet of our own does not decode: {e:?}"),
             };
+            let is_commit = |packet: &Packet| packet.kind == PacketKind::Commit;
+            let next = || Packet::decode(&mut l.inbox.clone(), PACKET_BYTES).ok().flatten();
+            let one_of_many = batches && is_commit(&packet) && next().as_ref().is_some_and(is_commit);
             if !std::mem::replace(&mut l.known, true) {
                 let from = format!("{}", id(l.peer));
                 self.tell(who, MemberInput::LinkAccepted { link: LinkId(link), from });
@@ -290,7 +293,11 @@ impl World {
                 self.book.pages[who].promised = packet.zxid.epoch();
             }
             self.see(&Seen::Arrived { who, packet: &packet });
-            self.tell(who, MemberInput::Packet { link: LinkId(link), packet });
+            let now = self.now(who);
+            match &mut self.machines[who].process {
+                Some(p) if one_of_many => p.member.handle_commit_of_many(LinkId(link), packet, now),
+                _ => self.tell(who, MemberInput::Packet { link: LinkId(link), packet }),
+            }
             if !self.alive(who, life) {
                 return;
             }

@@ -131,7 +131,10 @@ const WALL: i64 = 1_700_000_000_000;
 const UNIT: Time = MS / 100;
 
 /// Units of the longest step that an input may cause: its own, and the one transaction that reaches the bound.
-const LONGEST_STEP: u64 = 4 * STEP_WORK;
+const LONGEST_STEP: u64 = 8 * STEP_WORK;
+
+/// Time between two small steps, so that messages and faults come in between.
+const SMALL_STEP: Time = 2 * MS;
 
 /// Entries of tables that one step may go through, and how many of them cost a unit.
 const MOST_VISITED: u64 = 8192;
@@ -386,8 +389,9 @@ impl World {
     fn set_timer(&mut self, who: Who) {
         let (now, life) = (self.heap.now(), self.machines[who].life);
         let drift = self.machines[who].drift;
+        let pause = if self.plan.shape.small_steps && self.plan.shape.crowd == 0 { SMALL_STEP } else { 0 };
         let Some(p) = &mut self.machines[who].process else { return };
-        let at = reached(p.member.poll_timeout().0.saturating_sub(MONO), drift).max(now);
+        let at = reached(p.member.poll_timeout().0.saturating_sub(MONO), drift).max(now + pause);
         if at < p.timer {
             p.timer = at;
             self.heap.at(at, Event::Timer { who, life });

@@ -192,8 +192,8 @@ impl World {
         (replica.local_sessions, replica.local_sessions_upgrade) = (plan.shape.local, plan.shape.local);
         (replica.read_only_mode, replica.linearizable_sync) = (plan.shape.read_only, plan.shape.linear);
         replica.epoch_end = plan.shape.epoch_end.unwrap_or(Zxid::EPOCH_END);
-        if plan.shape.single_events {
-            replica.events_at_once = 1;
+        if plan.shape.small_steps {
+            (replica.events_at_once, replica.parts_at_once) = (1, 1);
         }
         if plan.shape.large_tables {
             replica.container_interval = std::time::Duration::from_secs(10);
@@ -433,7 +433,10 @@ impl World {
             });
         }
         self.book.pages[who].delivered = last;
-        self.see(&Seen::Delivered { who, tree: &shared.store().tree });
+        let tree = &shared.store().tree;
+        if tree.is_whole() {
+            self.see(&Seen::Delivered { who, tree });
+        }
     }
 
     /// The schedule's fault.

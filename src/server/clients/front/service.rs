@@ -255,7 +255,7 @@ impl Service for Front {
         let hold = match conn.phase() {
             Phase::Connecting | Phase::Closed => true,
             Phase::Fresh => false,
-            Phase::Established if conn.is_logging_in() => true,
+            Phase::Established if conn.is_logging_in() || conn.awaits_long_answer() => true,
             Phase::Established => {
                 let limit = || self.outstanding_limit.load(Relaxed);
                 conn.in_flight() > 0 && self.serving().is_some_and(|s| s.shared.is_full(limit()))

@@ -1,0 +1,237 @@
+//! Multis and reads that take several steps: clients and the log get what one step would have given them.
+
+use super::ensemble::Ensemble;
+use super::*;
+use crate::limits::{CHANGES_AT_ONCE, EPHEMERALS_AT_ONCE, OUTGOING_HARD, STEP_WORK};
+use crate::types::decision::Decision;
+use crate::zab::Proposal;
+use proptest::prelude::*;
+
+const EVENT: i32 = xid::NOTIFICATION;
+
+fn two_at_once(config: &mut ReplicaConfig) {
+    config.parts_at_once = 2;
+}
+
+fn xids(w: &mut World, conn: &Conn) -> Vec<i32> {
+    headers(&w.frames(conn)).into_iter().map(|(xid, _)| xid).collect()
+}
+
+fn names(count: usize) -> Vec<String> {
+    (0..count).map(|n| format!("/n{n}")).collect()
+}
+
+fn creates(paths: &[String], flags: i32) -> Request<'_> {
+    Request::Multi(
+        paths.iter().map(|path| MultiOp { op: OpCode::Create, request: create(path, flags) }).collect(),
+    )
+}
+
+fn list(path: &str) -> MultiOp<'_> {
+    let request = Request::GetChildren { path: path.into(), watch: false, with_stat: false };
+    MultiOp { op: OpCode::GetChildren, request }
+}
+
+/// Takes steps until the tree shows a part of a multi.
+fn until_midway(w: &mut World) {
+    for _ in 0..100 {
+        if !w.shared.store().tree.is_whole() {
+            return;
+        }
+        w.sync();
+        w.node.handle_timeout(w.now);
+    }
+    panic!("no multi is applied in portions");
+}
+
+#[derive(Default)]
+struct Audit(Mutex<Vec<String>>);
+impl Observe for Audit {
+    fn note(&self, event: &Event<'_>) {
+        assert!(!matches!(event, Event::DigestMismatch { .. }), "{event:?}");
+    }
+    fn audits(&self) -> bool {
+        true
+    }
+    fn decided(&self, _: Option<&Conn>, decision: &Decision<'_>) {
+        self.0.lock().push(format!("{decision:?}"));
+    }
+}
+
+/// A part by its number: few paths, so that parts meet and many multis fail.
+fn part(n: u8) -> MultiOp<'static> {
+    let path = ["/a", "/b", "/a/c", "/s-"][usize::from(n % 4)];
+    let (op, request) = match n / 4 {
+        0..=5 => (OpCode::Create, create("/s-", 2 + i32::from(n % 2))),
+        6 => (OpCode::Create, create(path, 0)),
+        7 => (OpCode::Delete, Request::Delete { path: path.into(), version: -1 }),
+        8 => (OpCode::Check, Request::Check { path: path.into(), version: -1 }),
+        9 if n.is_multiple_of(4) => (OpCode::GetData, get(path, false)),
+        _ => (OpCode::SetData, set(["/", "/a"][usize::from(n % 4 == 1)], b"new")),
+    };
+    MultiOp { op, request }
+}
+
+/// All that leaves a server for these multis: replies, events, log entries and decisions. After each one the
+/// server takes so many steps.
+fn outputs(parts_at_once: usize, multis: &[(Vec<u8>, u8)]) -> (Vec<Vec<u8>>, Vec<Proposal>, Vec<String>) {
+    let audit = Arc::new(Audit::default());
+    let node = |config, recovered, now, _| Node::new(config, recovered, now, audit.clone());
+    let mut w = World::made(ReplicaConfig::standalone, node, |config| config.parts_at_once = parts_at_once);
+    let (conn, mut log) = (w.connect(), Vec::<Proposal>::new());
+    w.ask(
+        &conn,
+        OpCode::AddWatch,
+        &Request::AddWatch { path: "/".into(), mode: AddWatchMode::PersistentRecursive },
+    );
+    let mut step = |w: &mut World| {
+        w.node.take_appends(&mut log);
+        log.last().iter().for_each(|last| w.node.handle_durable(&durable(last.zxid), w.now));
+        w.node.handle_timeout(w.now);
+    };
+    let read =
+        Request::MultiRead(vec![list("/"), MultiOp { op: OpCode::GetData, request: get("/a", false) }]);
+    for (xid, (parts, steps)) in (1..).step_by(3).zip(multis) {
+        w.send(&conn, xid, OpCode::Multi, &Request::Multi(parts.iter().copied().map(part).collect()));
+        w.send(&conn, xid + 1, OpCode::MultiRead, &read);
+        w.send(&conn, xid + 2, OpCode::GetEphemerals, &Request::GetEphemerals { prefix: "/s-".into() });
+        (0..*steps).for_each(|_| step(&mut w));
+    }
+    (0..1000).for_each(|_| step(&mut w));
+    assert_eq!((w.node.in_process(), w.shared.outstanding()), (0, 0));
+    let decisions = audit.0.lock().clone();
+    (w.frames(&conn), log, decisions)
+}
+
+proptest! {
+    #[test]
+    fn steps_change_no_reply_event_log_entry_or_decision(
+        multis in prop::collection::vec((prop::collection::vec(0u8..56, 0..9), 0u8..12), 1..12),
+        parts_at_once in 1usize..4,
+    ) {
+        prop_assert_eq!(outputs(parts_at_once, &multis), outputs(1000, &multis));
+    }
+}
+
+#[test]
+fn no_step_of_the_longest_multi_is_long() {
+    let mut w = World::plain();
+    let (conn, paths) = (w.connect(), names(5 * CHANGES_AT_ONCE));
+    w.send(&conn, 1, OpCode::Multi, &creates(&paths, 1));
+    w.send(&conn, 2, OpCode::GetEphemerals, &Request::GetEphemerals { prefix: "/".into() });
+    w.send(&conn, 3, OpCode::CloseSession, &Request::CloseSession);
+    for _ in 0..200 {
+        let (before, mut log) = (w.node.work_done(), Vec::new());
+        w.node.handle_timeout(w.now);
+        w.node.take_appends(&mut log);
+        log.last().iter().for_each(|last| w.node.handle_durable(&durable(last.zxid), w.now));
+        assert!(w.node.work_done() - before <= 3 * STEP_WORK + EPHEMERALS_AT_ONCE as u64);
+    }
+    let frames = w.frames(&conn);
+    assert_eq!(headers(&frames), [(1, 0), (2, 0), (3, 0)]);
+    assert_eq!(Reader::new(&frames[1][16..]).vector(|r| r.string()).unwrap().unwrap().len(), paths.len());
+    assert_eq!((w.shared.store().tree.ephemerals_count(), w.node.in_process()), (0, 0));
+}
+
+#[test]
+fn nobody_sees_a_part_of_a_multi() {
+    let mut w = World::new(two_at_once);
+    let (writer, reader) = (w.connect(), w.connect());
+    w.ask(&reader, OpCode::Exists, &Request::Exists { path: "/n0".into(), watch: true });
+    w.send(&writer, 1, OpCode::Multi, &creates(&names(7), 0));
+    w.send(&reader, 2, OpCode::GetData, &get("/n0", false));
+    assert_eq!(headers(&w.frames(&reader)), [(2, Code::NoNode.number())], "reads go on beside the admission");
+    until_midway(&mut w);
+    w.send(&reader, 3, OpCode::GetData, &get("/n6", false));
+    assert!(xids(&mut w, &reader).is_empty() && w.shared.begin_snapshot().is_none());
+    w.work_off();
+    assert_eq!((headers(&w.frames(&reader)), xids(&mut w, &writer)), (vec![(EVENT, 0), (3, 0)], vec![1]));
+    let task = w.shared.begin_snapshot().expect("the tree is whole");
+    w.shared.end_snapshot(task);
+}
+
+#[test]
+fn a_session_moves_only_behind_its_open_multi() {
+    let mut e = Ensemble::new(3, two_at_once);
+    let (old, session) = e.connect_as(1, 0, vec![0; 16]);
+    let session = session.expect("an answer");
+    e.send(1, &old, 1, OpCode::Multi, &creates(&names(7), 0));
+    e.up(1);
+    let new = e.members[2].ask_session(session.session_id, session.password.to_vec(), false);
+    e.settle();
+    assert!(e.leader().node.is_admitting() && e.members[2].response(&new).is_none());
+    e.work_off();
+    assert_eq!(e.members[2].response(&new).expect("an answer").session_id, session.session_id);
+    assert_eq!(e.headers(1, &old), [(1, 0)]);
+    e.assert_equal();
+}
+
+#[test]
+fn a_role_that_ends_gives_an_open_multi_up_and_finishes_a_begun_one() {
+    let mut e = Ensemble::new(1, two_at_once);
+    let (conn, paths) = (e.connect(0), names(14));
+    e.send(0, &conn, 1, OpCode::Multi, &creates(&paths[..7], 0));
+    e.send(0, &conn, 2, OpCode::Multi, &creates(&paths[7..], 0));
+    let late = e.leader().ask_session(0, vec![0; 16], false);
+    while e.leader().shared.store().tree.is_whole() {
+        let w = e.leader();
+        w.node.handle_timeout(w.now);
+        e.settle();
+    }
+    let w = e.leader();
+    let last = durable(w.node.last_proposed());
+    w.node.look(w.now);
+    assert!(xids(w, &conn).is_empty() && late.phase() == Phase::Closed && w.shared.outstanding() == 0);
+    assert!((0..10).any(|_| w.node.fast_forward(&last)));
+    let store = w.shared.store_for_clients().expect("the tree is whole");
+    assert!(store.tree.find("/n6").is_some() && store.tree.find("/n7").is_none());
+    assert_eq!((store.tree.last_zxid(), w.node.in_process()), (*last.get(), 0));
+}
+
+#[test]
+fn a_long_read_before_a_write_of_its_session_does_not_see_it() {
+    for member in 0..2 {
+        let mut e = Ensemble::new(2, two_at_once);
+        let conn = e.connect(member);
+        e.send(member, &conn, 1, OpCode::Multi, &creates(&names(30), 1));
+        e.send(member, &conn, 2, OpCode::Sync, &Request::Sync { path: "/".into() });
+        e.send(member, &conn, 3, OpCode::MultiRead, &Request::MultiRead(vec![list("/")]));
+        e.send(member, &conn, 4, OpCode::Create, &create("/late", 0));
+        e.work_off();
+        let frames = e.members[member].frames(&conn);
+        assert_eq!(headers(&frames), [(1, 0), (2, 0), (3, 0), (4, 0)]);
+        assert_eq!(Reader::new(&frames[2][16 + 9..]).vector(|r| r.string()).unwrap().unwrap().len(), 31);
+        e.assert_equal();
+    }
+}
+
+#[test]
+fn long_reads_without_a_pause_stop_no_commit() {
+    let mut e = Ensemble::new(2, two_at_once);
+    let (writer, reader) = (e.connect(0), e.connect(1));
+    e.send(0, &writer, 1, OpCode::Multi, &creates(&names(30), 0));
+    e.work_off();
+    let read = Request::MultiRead(vec![list("/")]);
+    e.send(1, &reader, 0, OpCode::MultiRead, &read);
+    assert!(reader.awaits_long_answer());
+    (1..50).for_each(|xid| e.send(1, &reader, xid, OpCode::MultiRead, &read));
+    e.send(0, &writer, 2, OpCode::Create, &create("/late", 0));
+    e.settle();
+    let w = &mut e.members[1];
+    (0..10).for_each(|_| w.node.handle_timeout(w.now));
+    assert!(w.shared.store().tree.find("/late").is_some() && xids(w, &reader) == [0, 1]);
+}
+
+#[test]
+fn long_answers_that_nobody_reads_end_their_connection() {
+    let mut w = World::plain();
+    let conn = w.connect();
+    w.create(&conn, "/a", 0);
+    w.ask(&conn, OpCode::SetData, &set("/a", &vec![7; 1 << 20]));
+    let part = MultiOp { op: OpCode::GetData, request: get("/a", false) };
+    let read = Request::MultiRead(vec![part; 8]);
+    (0..OUTGOING_HARD >> 22).for_each(|xid| _ = w.send(&conn, xid as i32, OpCode::MultiRead, &read));
+    w.work_off();
+    assert!(conn.phase() == Phase::Closed && conn.unsent_pieces() < OUTGOING_HARD + (9 << 20));
+    assert_eq!(w.shared.outstanding(), 0);
+}
