@@ -19,6 +19,7 @@ mod fips;
 #[path = "../support/ensemble/mod.rs"]
 mod harness;
 mod lifecycle;
+mod long_requests;
 mod metrics;
 #[path = "../packages/mod.rs"]
 mod packages;

@@ -1,0 +1,63 @@
+//! Requests that take the core several steps, over a real connection.
+
+use oxkeeper::jute::Reader;
+use oxkeeper::limits::{OUTGOING_HARD, PARTS_AT_ONCE, READS_A_PART};
+use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
+use oxkeeper::types::Acl;
+
+use crate::support::ox;
+use crate::support::server::Spec;
+use crate::wire::Wire;
+
+#[test]
+fn a_connection_goes_on_behind_long_reads_whose_answers_are_short_or_long() {
+    let server = ox::start(&Spec::new()).expect("a server that serves");
+    let mut client = Wire::connect(server.port(), 30_000).expect("a session");
+    let count = 2 * READS_A_PART * PARTS_AT_ONCE;
+    let create = |n| {
+        let (kind, path, acl) = (CreateKind::Create, format!("/e{n}").into(), vec![Acl::open()]);
+        MultiOp { op: OpCode::Create, request: Request::Create { kind, path, data: None, acl, flags: 1 } }
+    };
+    let creates = Request::Multi((0..count).map(create).collect());
+    assert_eq!(client.request(OpCode::Multi, &creates).expect("a reply").err, 0);
+    let (mut out, asked) = (Vec::new(), [("/none", 0), ("/", count), ("/none", 0), ("/e7999", 1)]);
+    for (prefix, _) in asked {
+        client.put(&mut out, OpCode::GetEphemerals, |w| w.string(Some(prefix)));
+    }
+    client.send(&out).expect("sent");
+    for (prefix, paths) in asked {
+        let reply = client.reply().expect("a reply");
+        let listed = Reader::new(&reply.body).vector(|r| r.string()).expect("a list");
+        assert_eq!(listed.map(|list| list.len()), Some(paths), "{prefix}");
+    }
+}
+
+#[test]
+fn a_client_that_pipelines_long_reads_gets_them_as_fast_as_it_reads() {
+    let server = ox::start(&Spec::new()).expect("a server that serves");
+    let mut client = Wire::connect(server.port(), 30_000).expect("a session");
+    let (data, parts) = (vec![7; 1_000_000], 4);
+    assert_eq!(client.create("/a", &data, 0).expect("a reply"), 0);
+    let (mut out, reads) = (Vec::new(), 2 * OUTGOING_HARD / (parts * data.len()));
+    for _ in 0..reads {
+        client.put(&mut out, OpCode::MultiRead, |w| {
+            for _ in 0..parts {
+                w.i32(OpCode::GetData.number());
+                w.bool(false);
+                w.i32(-1);
+                w.string(Some("/a"));
+                w.bool(false);
+            }
+            w.i32(-1);
+            w.bool(true);
+            w.i32(-1);
+        });
+    }
+    client.send(&out).expect("sent");
+    // Time enough to make all answers, if the server did not wait.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    for _ in 0..reads {
+        let reply = client.reply().expect("a reply");
+        assert_eq!((reply.err, reply.body.len() / data.len()), (0, parts));
+    }
+}
