@@ -28,7 +28,7 @@ table! {
         "commitLogCount" "zookeeper.commitLogCount" raised(500), "500" "proposals" WORKS, "Committed proposals kept in memory for servers that lag; at least 500.";
         "snapshotSizeFactor" "zookeeper.snapshotSizeFactor" Kind::Float(-1e9, 1.0), "0.33" "ratio" WORKS, "Log bytes sent to a lagging server instead of a snapshot, as a share of the snapshot; negative is never.";
         "fastleader.minNotificationInterval" "zookeeper.fastleader.minNotificationInterval" from(1), "200" "ms" WORKS, "First pause between election notifications.";
-        "fastleader.maxNotificationInterval" "zookeeper.fastleader.maxNotificationInterval" from(1), "60000" "ms" WORKS, "Longest pause between election notifications.";
+        "fastleader.maxNotificationInterval" "zookeeper.fastleader.maxNotificationInterval" from(1), "60000" "ms" WORKS, "Longest pause between election notifications; 10 s at most for a member without a vote.";
         "leader.maxTimeToWaitForEpoch" "zookeeper.leader.maxTimeToWaitForEpoch" ANY_INT, "-1" "ms" WORKS, "A leader that waits this long for a quorum gives up when one of its voters looks again; -1 takes initLimit alone.";
         "leader.maxConcurrentSnapSyncs" "zookeeper.leader.maxConcurrentSnapSyncs" from(1), "10" "learners" WORKS, "Snapshots under way at which observers have to wait.";
         "leader.maxConcurrentDiffSyncs" "zookeeper.leader.maxConcurrentDiffSyncs" from(1), "100" "learners" WORKS, "Differences under way at which observers have to wait.";

@@ -21,7 +21,7 @@ mod look;
 use super::quorum::Quorums;
 use super::types::{Promises, Vote};
 use crate::config::quorum::Ensemble;
-use crate::limits::{FINALIZE_WAIT_MS, LOSS_IS_NEWS_MS};
+use crate::limits::{FINALIZE_WAIT_MS, LOSS_IS_NEWS_MS, NON_VOTER_INTERVAL_MS};
 use crate::peer::{Notification, PeerState};
 use crate::types::{Instant, ServerId};
 use ballot::Candidate;
@@ -188,14 +188,24 @@ impl Election {
         }
     }
 
+    /// Nobody tells a member without a vote that an election is over: it finds the leader only by asking.
+    fn longest_interval(&self) -> Duration {
+        let ElectionConfig { me, min_interval, max_interval, .. } = self.config;
+        if self.quorums.active().votes(me) {
+            return max_interval;
+        }
+        max_interval.min(Duration::from_millis(NON_VOTER_INTERVAL_MS).max(min_interval))
+    }
+
     /// Does what is due: ends the election, or repeats notifications.
     pub fn timeout(&mut self, now: Instant) {
+        let longest = self.longest_interval();
         let State::Looking(round) = &mut self.state else { return };
         match round.finalize_at {
             Some(at) if at <= now => self.elect_proposed(),
             Some(_) => {}
             None if round.repeat_at <= now => {
-                round.interval = round.interval.saturating_mul(2).min(self.config.max_interval);
+                round.interval = round.interval.saturating_mul(2).min(longest);
                 round.repeat_at = now + round.interval;
                 self.tell_all();
                 self.conclude(now);

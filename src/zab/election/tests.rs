@@ -119,6 +119,22 @@ fn the_interval_stops_growing_at_its_largest() {
 }
 
 #[test]
+fn an_observer_asks_every_ten_seconds_however_long_nobody_leads() {
+    let text = "server.1=a:1:2:observer\nserver.2=b:1:2\nserver.3=c:1:2";
+    let quorum = Quorum::new(&Ensemble::parse(text, false).expect("a configuration"));
+    let config = ElectionConfig { votes: false, ..ElectionConfig::new(ServerId(1)) };
+    let mut election = Election::new(config, Arc::new(quorum).into());
+    election.look(promises(), Instant(0));
+    let (mut last, mut longest) = (Instant(0), 0);
+    for _ in 0..12 {
+        let at = election.poll_timeout().expect("a repetition");
+        longest = longest.max(at.since(std::mem::replace(&mut last, at)).as_millis());
+        election.timeout(at);
+    }
+    assert_eq!(longest, 10_000);
+}
+
+#[test]
 fn strangers_cost_no_memory_without_bound() {
     let mut election = election();
     election.look(promises(), Instant(0));
