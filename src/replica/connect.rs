@@ -112,7 +112,7 @@ impl Node {
     fn renew(&mut self, conn: Arc<Conn>, request: &ConnectRequest, timeout: i32, now: Now) {
         let id = SessionId(request.session_id);
         let timeout_ms = timeout.max(0).unsigned_abs();
-        if !constant_time_eq(&request.password, &password(id)) {
+        if proven_session(request).is_none() {
             return self.refuse_session(&conn, id);
         }
         let session = self.shared.sessions.lock().retime(id, timeout_ms, now.mono);
@@ -178,6 +178,12 @@ pub(super) fn established(conn: &Conn, session: i64, read_only: bool) -> usize {
         conn.set_phase(Phase::Established);
     }
     pushed.unwrap_or(0)
+}
+
+/// The session that a client asks for, if it knows its password.
+pub(super) fn proven_session(request: &ConnectRequest) -> Option<SessionId> {
+    let id = SessionId(request.session_id);
+    constant_time_eq(&request.password, &password(id)).then_some(id)
 }
 
 /// Compares without telling by its duration where the difference is.

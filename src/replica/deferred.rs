@@ -4,11 +4,14 @@
 //!
 //! * While a multi is open nothing else is admitted, and no session moves or ends. Commits are applied, and reads that
 //!   need no core are answered.
-//! * Inputs are handled in the order in which they came.
+//! * Inputs are handled in the order in which they came. Expiry may overtake them, so a client that comes back to its
+//!   session counts as heard when it comes.
 //! * A multi that is open when the role ends was never proposed: its client loses its connection, as all others do.
 
 use super::admission_queue::{Admitting, Deferred};
 use super::admit::Admitted;
+use super::connect::proven_session;
+use super::input::Input;
 use super::node::Node;
 use super::pipeline::Source;
 use crate::proto::OpCode;
@@ -26,6 +29,22 @@ impl Node {
             Some(admitting) => self.resume_multi(admitting, now),
             None => self.handle_deferred(self.step_end(), now),
         }
+    }
+
+    /// Lets an input wait for its turn.
+    pub(super) fn defer(&mut self, input: Deferred, now: Now) {
+        let heard = match &input {
+            Deferred::Client(Input::Connect { request, .. }) => proven_session(request),
+            Deferred::Revalidation { touch, .. } => Some(touch.session),
+            _ => None,
+        };
+        if let Some(id) = heard {
+            let mut sessions = self.shared.sessions.lock();
+            if let Some(timeout) = sessions.get(id).map(|session| session.timeout_ms) {
+                sessions.retime(id, timeout, now.mono);
+            }
+        }
+        self.admission.deferred.push_back(input);
     }
 
     /// Keeps a multi for the next step.

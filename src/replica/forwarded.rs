@@ -37,7 +37,7 @@ impl Node {
         if self.admission.is_empty() {
             self.admit_forwarded(link, request, auth, now);
         } else {
-            self.admission.deferred.push_back(Deferred::Forwarded { link, request, auth });
+            self.defer(Deferred::Forwarded { link, request, auth }, now);
         }
     }
 
@@ -129,7 +129,7 @@ impl Node {
         if self.admission.is_empty() {
             self.revalidate_in_turn(link, touch, now);
         } else {
-            self.admission.deferred.push_back(Deferred::Revalidation { link, touch });
+            self.defer(Deferred::Revalidation { link, touch }, now);
         }
     }
 

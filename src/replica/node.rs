@@ -137,7 +137,7 @@ impl Node {
         if self.admission.is_empty() {
             self.handle_in_turn(input, now);
         } else {
-            self.admission.deferred.push_back(Deferred::Client(input));
+            self.defer(Deferred::Client(input), now);
         }
     }
 

@@ -31,11 +31,6 @@ pub fn long_multi(plan: &mut Plan) {
     (plan.shape.crowd, plan.shape.long_multi) = (2, true);
 }
 
-/// Every multi takes several steps, and clients read in between.
-pub fn small_steps(plan: &mut Plan) {
-    plan.shape.small_steps = true;
-}
-
 /// A follower's client fills every table, and that member misses the end of the long log afterwards.
 pub fn large_tables(plan: &mut Plan) {
     crowds(plan);

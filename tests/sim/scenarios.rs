@@ -7,7 +7,7 @@
 //! * Every defect stands in `types::mutant::ALL`.
 
 use crate::crowds::{
-    crowds, fan_out, large_session, large_tables, large_tables_and_a_lost_leader, long_multi, small_steps,
+    crowds, fan_out, large_session, large_tables, large_tables_and_a_lost_leader, long_multi,
 };
 use crate::heap::{MS, SECOND};
 use crate::plan::Plan;
@@ -15,6 +15,11 @@ use crate::sites::two_sites;
 
 /// Seeds that a scenario may take at most.
 pub const SEEDS: u64 = 400;
+
+/// Every multi takes several steps, and clients read in between.
+fn small_steps(plan: &mut Plan) {
+    plan.shape.small_steps = true;
+}
 
 /// A bug that was, and what must notice it.
 pub struct Scenario {

@@ -167,6 +167,34 @@ fn a_session_moves_only_behind_its_open_multi() {
 }
 
 #[test]
+fn a_session_whose_client_waits_behind_an_open_multi_does_not_expire() {
+    for (member, knows_password) in [(0, true), (1, true), (0, false)] {
+        let mut e = Ensemble::new(2, two_at_once);
+        let session = e.connect_as(0, 0, vec![0; 16]).1.expect("an answer");
+        let pass = |e: &mut Ensemble, ms| {
+            let w = e.leader();
+            w.now.mono = w.now.mono + std::time::Duration::from_millis(ms);
+        };
+        for _ in 0..4 {
+            pass(&mut e, 990);
+            let w = e.leader();
+            w.node.handle_timeout(w.now);
+        }
+        let writer = e.connect(0);
+        e.send(0, &writer, 1, OpCode::Multi, &creates(&names(7), 0));
+        let password = if knows_password { session.password } else { [0; 16] };
+        e.members[member].ask_session(session.session_id, password.to_vec(), false);
+        e.settle();
+        pass(&mut e, 1100);
+        e.work_off();
+        let w = e.leader();
+        w.node.handle_timeout(w.now);
+        e.settle();
+        assert_eq!(e.leader().shared.store().sessions.contains_key(&session.session_id), knows_password);
+    }
+}
+
+#[test]
 fn a_role_that_ends_gives_an_open_multi_up_and_finishes_a_begun_one() {
     let mut e = Ensemble::new(1, two_at_once);
     let (conn, paths) = (e.connect(0), names(14));
