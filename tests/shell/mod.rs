@@ -6,8 +6,9 @@
 use crate::{need, support};
 
 use std::fs::{self, File};
+use std::io::Write;
 use std::path::Path;
-use std::process::Command;
+use std::process::{ChildStdin, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use support::{Kind, Server, Spec, dirs::Dir, java, ox};
@@ -21,14 +22,30 @@ struct Ran {
     err: String,
 }
 
-fn run(mut command: Command, input: &str) -> Ran {
+/// Hands a script to a shell. Both shells connect and log in on another thread, so what the next command prints depends
+/// on who is faster. A line `@AWAIT@ n text` holds the rest back until the output has that text n times.
+fn feed(mut stdin: ChildStdin, script: &str, output: &Path, deadline: Instant) {
+    for line in script.lines() {
+        if let Some((times, text)) = line.strip_prefix("@AWAIT@ ").and_then(|rest| rest.split_once(' ')) {
+            let times = times.parse().expect("a number");
+            let seen =
+                || String::from_utf8_lossy(&fs::read(output).expect("the output")).matches(text).count();
+            while seen() < times && Instant::now() < deadline {
+                sleep(Duration::from_millis(20));
+            }
+        } else if writeln!(stdin, "{line}").is_err() {
+            return;
+        }
+    }
+}
+
+fn run(mut command: Command, script: &str) -> Ran {
     let dir = Dir::new("shell");
     let file = |name: &str| File::create(dir.path().join(name)).expect("a file");
-    let script = dir.write("in", input);
-    command.stdin(File::open(script).expect("the script"));
-    command.stdout(file("out")).stderr(file("err")).env("HOME", dir.path());
+    command.stdin(Stdio::piped()).stdout(file("out")).stderr(file("err")).env("HOME", dir.path());
     let mut child = command.spawn().expect("the command starts");
     let deadline = Instant::now() + LIMIT;
+    feed(child.stdin.take().expect("a pipe"), script, &dir.path().join("out"), deadline);
     let code = loop {
         if let Some(status) = child.try_wait().expect("the child is ours") {
             break status.code();
@@ -106,7 +123,7 @@ fn scripts_of_every_command_leave_the_transcript_of_zkcli() {
     for name in ["tour.txt", "corners.txt"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/shell").join(name);
         let script = fs::read_to_string(path).expect("a script");
-        // On a busy machine Java's `connect` is not connected yet when its next command runs.
+        // Java prints an event from another thread, at times into the middle of an answer.
         let mut tries = 0..3;
         while tries.next().is_some_and(|t| !transcripts(name, &script, t == 2)) {}
     }
@@ -124,6 +141,7 @@ fn transcripts(name: &str, script: &str, last: bool) -> bool {
         ran.push(run(make(&server.address(), &[]), &script));
     }
     let [java, ours] = &ran[..] else { unreachable!() };
+    assert!(java.code.is_some() && ours.code.is_some(), "{name} does not end:\n{}\n{}", java.out, ours.out);
     let equal = java.code == ours.code
         && masked(&java.out) == masked(&ours.out)
         && masked(&java.err) == masked(&ours.err);
