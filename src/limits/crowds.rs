@@ -4,7 +4,7 @@
 //!
 //! * What is left over is due at once: messages, pings and acknowledgements pass between two steps.
 
-/// Units of work in one step of the replicated state machine: a unit is a znode changed, a connection told, or half a
+/// Units of work in one step of the replicated state machine: a unit is a znode changed, some notifications, or half a
 /// KiB of data written or answered, some microseconds each. A step takes a few milliseconds; the one transaction that reaches the
 /// bound is finished.
 pub const STEP_WORK: u64 = 1000;

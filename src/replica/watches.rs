@@ -24,7 +24,8 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Notifications that cost a unit of work. The first one for a connection costs one more, for its wake-up.
+/// Notifications that cost a unit of work. The first one for a connection counts twice. Its wake-up does not count: the
+/// core loop has a budget for those, and a step that ended with them would wake the same connections for each transaction.
 const EVENTS_A_UNIT: usize = 16;
 
 /// Notifications that a connection collects over several steps before it is woken: they share a write to its socket.
@@ -137,7 +138,7 @@ impl Delivery {
             }
             finished += 1;
         }
-        (finished, (self.to_wake.len() - woken + queued / EVENTS_A_UNIT) as u64)
+        (finished, ((self.to_wake.len() - woken + queued) / EVENTS_A_UNIT) as u64)
     }
 
     /// Tells the next `portion` watchers of a change.

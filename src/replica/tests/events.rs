@@ -167,6 +167,20 @@ fn notifications_count_as_work_also_where_the_connection_is_awake_already() {
 }
 
 #[test]
+fn a_crowd_is_woken_once_for_transactions_that_commit_together() {
+    let mut w = World::plain();
+    let writer = w.connect();
+    w.create(&writer, "/a", 0);
+    let (all, mut woken) = (watchers(&mut w, STEP_WORK as usize), Vec::new());
+    w.node.take_dirty_conns(&mut woken);
+    woken.drain(..).for_each(|conn| conn.wake());
+    (0..10).for_each(|xid| assert!(w.send(&writer, xid, OpCode::SetData, &set("/a", b""))));
+    w.sync();
+    w.node.take_dirty_conns(&mut woken);
+    assert_eq!((woken.len(), xids(&mut w, &all[0])), (all.len() + 1, vec![EVENT; 10]));
+}
+
+#[test]
 fn a_long_set_watches_behind_a_write_takes_several_steps() {
     let count = 6 * WATCHES_SET_AT_ONCE + 5;
     for member in 0..2 {
