@@ -15,7 +15,7 @@ pub fn open_owners(scene: &mut Scene<'_>) -> io::Result<State> {
     let addresses = scene.trio.addresses()?;
     scene.create("/owners")?;
     let count = scene.count(10_000);
-    let end = Instant::now() + Duration::from_secs(15) + Duration::from_micros(600) * count as u32;
+    let end = Instant::now() + Duration::from_secs(15) + Duration::from_millis(1) * count as u32;
     for first in (0..count).step_by(1000) {
         let own = |n: usize, session: &mut Session| {
             let paths: Vec<String> = (0..5).map(|i| format!("/owners/{}-{i}", first + n)).collect();
