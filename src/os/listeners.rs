@@ -2,13 +2,14 @@
 //!
 //! # Invariants
 //!
-//! * Only `/proc/net/tcp` and `tcp6` are read; what cannot be read counts as a listener, the usual case.
+//! * Only the kernel's tables of TCP sockets are read. If they cannot be read, the usual case is assumed: a listener.
 
 use std::fs;
 
 /// What to do about a port in use; `change` names the setting that has it.
 pub fn cure(port: u16, change: &str) -> String {
-    let tables: Vec<String> = ["/proc/net/tcp", "/proc/net/tcp6"]
+    // systemd's ProcSubset=pid hides /proc/net, but not the same files below /proc/self.
+    let tables: Vec<String> = ["/proc/self/net/tcp", "/proc/self/net/tcp6"]
         .iter()
         .filter_map(|table| fs::read_to_string(table).ok())
         .collect();

@@ -1,13 +1,14 @@
-//! Figures of the process from /proc: CPU, memory, file descriptors, account.
+//! Figures of the process and its host: CPU, memory, file descriptors, account.
 //!
-//! # Invariants
-//!
-//! * Whatever cannot be read or understood is unknown, never an error: these
-//!   figures only inform.
+//! These figures only inform, so one that cannot be read is unknown and never an error. The packaged unit hides
+//! everything in /proc but the process's own directory (`ProcSubset=pid`); figures of the host therefore come from
+//! system calls.
 
 use std::fs;
+use std::sync::OnceLock;
 
 use rustix::process::{Resource, getrlimit, getuid};
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::types::process::{EnvironmentFacts, ProcessFigures};
 
@@ -15,11 +16,10 @@ use crate::types::process::{EnvironmentFacts, ProcessFigures};
 pub fn figures() -> ProcessFigures {
     let stat = read("/proc/self/stat").and_then(|text| Stat::parse(&text));
     let ticks = rustix::param::clock_ticks_per_second().max(1) as f64;
-    let boot = read("/proc/stat").and_then(|text| boot_time(&text));
     let page = rustix::param::page_size() as u64;
     ProcessFigures {
         cpu_seconds: stat.map(|s| s.cpu_ticks as f64 / ticks),
-        start_time_seconds: stat.and_then(|s| Some(boot? as f64 + s.start_ticks as f64 / ticks)),
+        start_time_seconds: stat.map(|s| boot_time() as f64 + s.start_ticks as f64 / ticks),
         open_fds: open_fds(),
         max_fds: getrlimit(Resource::Nofile).current,
         virtual_bytes: stat.map(|s| s.virtual_bytes),
@@ -63,9 +63,11 @@ impl Stat {
     }
 }
 
-/// Seconds since 1970 at which the machine booted.
-fn boot_time(stat: &str) -> Option<u64> {
-    stat.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
+/// Seconds since 1970 at which the host booted. It is computed once, because alert rules take any change of the
+/// process's start time for a restart.
+fn boot_time() -> i64 {
+    static BOOT_TIME: OnceLock<i64> = OnceLock::new();
+    *BOOT_TIME.get_or_init(|| (clock_gettime(ClockId::Realtime) - clock_gettime(ClockId::Boottime)).tv_sec)
 }
 
 /// Machine and account, for `envi`.
@@ -73,10 +75,9 @@ pub fn environment() -> EnvironmentFacts {
     let uname = rustix::system::uname();
     let account = read("/etc/passwd").and_then(|text| account(&text, getuid().as_raw()));
     let (user_name, user_home) = account.unzip();
-    let memory = read("/proc/meminfo").unwrap_or_default();
-    let group = control_group();
-    let limit = smallest(group.map(|g| g.limit), meminfo(&memory, "MemTotal:"));
-    let group_free = group.map(|g| g.limit.saturating_sub(g.used));
+    let host = host_memory();
+    let memory = control_group_memory()
+        .map_or(host, |group| Memory { limit: group.limit.min(host.limit), free: group.free.min(host.free) });
     EnvironmentFacts {
         host_name: Some(uname.nodename().to_string_lossy().into_owned()),
         os_version: Some(uname.release().to_string_lossy().into_owned()),
@@ -84,8 +85,8 @@ pub fn environment() -> EnvironmentFacts {
         user_home,
         user_dir: std::env::current_dir().ok().map(|d| d.to_string_lossy().into_owned()),
         temp_dir: Some(std::env::temp_dir().to_string_lossy().into_owned()),
-        memory_limit: limit,
-        memory_free: smallest(group_free, meminfo(&memory, "MemAvailable:")),
+        memory_limit: Some(memory.limit),
+        memory_free: Some(memory.free),
         resident: figures().resident_bytes,
     }
 }
@@ -108,23 +109,40 @@ fn meminfo(text: &str, key: &str) -> Option<u64> {
     kilobytes.checked_mul(1024)
 }
 
-/// Memory of the control group (version 2) that limits this process.
+/// Memory that the process may use, in bytes.
 #[derive(Debug, Clone, Copy)]
-struct Group {
+struct Memory {
     limit: u64,
-    used: u64,
+    free: u64,
 }
 
-fn control_group() -> Option<Group> {
-    let groups = read("/proc/self/cgroup")?;
-    let path = groups.lines().find_map(|line| line.strip_prefix("0::"))?;
-    let directory = format!("/sys/fs/cgroup{}", path.trim_end_matches('/'));
-    let number = |file: &str| read(&format!("{directory}/{file}"))?.trim().parse::<u64>().ok();
-    Some(Group { limit: number("memory.max")?, used: number("memory.current").unwrap_or(0) })
+fn host_memory() -> Memory {
+    let info = rustix::system::sysinfo();
+    let bytes = |units| u64::saturating_mul(units, info.mem_unit.into());
+    // MemAvailable also counts the page cache that could be freed. It exists from Linux 3.14 on.
+    let available = read("/proc/meminfo").and_then(|text| meminfo(&text, "MemAvailable:"));
+    let unused = bytes(info.freeram.saturating_add(info.bufferram));
+    Memory { limit: bytes(info.totalram), free: available.unwrap_or(unused) }
 }
 
-fn smallest(one: Option<u64>, other: Option<u64>) -> Option<u64> {
-    one.into_iter().chain(other).min()
+/// `None` if the process's control group sets no limit.
+fn control_group_memory() -> Option<Memory> {
+    let files = memory_controller_files(&read("/proc/self/cgroup")?)?;
+    let [limit, used] = files.map(|file| read(&file)?.trim().parse::<u64>().ok());
+    Some(Memory { limit: limit?, free: limit?.saturating_sub(used.unwrap_or(0)) })
+}
+
+/// The files that hold the memory limit and the memory in use, given the text of /proc/self/cgroup.
+fn memory_controller_files(groups: &str) -> Option<[String; 2]> {
+    let group =
+        |marker| groups.lines().find_map(|line| Some(line.split_once(marker)?.1.trim_end_matches('/')));
+    // A host that mounts both versions has the memory controller in version 1.
+    if let Some(path) = group(":memory:") {
+        let files = ["memory.limit_in_bytes", "memory.usage_in_bytes"];
+        return Some(files.map(|file| format!("/sys/fs/cgroup/memory{path}/{file}")));
+    }
+    let path = group("0::")?;
+    Some(["memory.max", "memory.current"].map(|file| format!("/sys/fs/cgroup{path}/{file}")))
 }
 
 fn read(path: &str) -> Option<String> {
@@ -166,7 +184,16 @@ mod tests {
         let memory = "MemTotal:       16384 kB\nMemAvailable:     512 kB\n";
         assert_eq!(meminfo(memory, "MemAvailable:"), Some(512 << 10));
         assert_eq!(meminfo(memory, "SwapTotal:"), None);
-        assert_eq!(boot_time("cpu 1 2\nbtime 1700000000\n"), Some(1_700_000_000));
+    }
+
+    #[test]
+    fn the_memory_controller_is_found_in_both_versions_of_control_groups() {
+        let version_1 = "11:cpu,cpuacct:/a\n7:memory:/system.slice/oxkeeper.service\n0::/other\n";
+        let [limit, _] = memory_controller_files(version_1).unwrap();
+        assert_eq!(limit, "/sys/fs/cgroup/memory/system.slice/oxkeeper.service/memory.limit_in_bytes");
+        let [limit, used] = memory_controller_files("0::/\n").unwrap();
+        assert_eq!([limit, used], ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory.current"]);
+        assert_eq!(memory_controller_files("1:name=systemd:/\n"), None);
     }
 
     #[test]
