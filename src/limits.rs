@@ -81,6 +81,9 @@ pub const REFUSALS_FORGIVEN: f64 = 50.0;
 /// Addresses whose refusals are remembered; beyond, the most forgiven ones are forgotten first.
 pub const REFUSAL_SOURCES: usize = 4096;
 
+/// Entries in each of the two generations of the replay cache that is used with MIT Kerberos before 1.18. With the
+/// default clock skew this allows 5,800 authentications a second, in 70 MB of memory per generation.
+pub const REPLAY_CACHE_ENTRIES: usize = 3_500_000;
 /// Clock skew of a client from which on it is worth a warning, ms; Kerberos refuses at 300 s.
 pub const SKEW_WARNING_MS: i64 = 60_000;
 

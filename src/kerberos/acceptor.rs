@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * The keytab alone is needed: no KDC, no name server, no environment variable.
+//! * Accepting a ticket needs only the keytab: no KDC, name server or environment variable.
 //! * A key of another service in the keytab opens nothing. Names may share a key, as those of a machine in Active
 //!   Directory do (`HOST$`, `host/zk1`, `zookeeper/zk1`): what it opens is for us.
 //! * The client's name is judged right after its ticket, before the last reply, so that it learns of a refusal.
@@ -10,21 +10,16 @@
 //! * No security layer is offered, so none can be chosen; encryption is TLS's task.
 //! * The replay cache is on, and is a file of this server alone.
 
-use std::ffi::CStr;
 use std::fmt;
-use std::fs::OpenOptions;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use libgssapi::context::{CtxFlags, CtxInfo, SecurityContext, ServerCtx};
-use libgssapi::credential::Cred;
-use libgssapi::error::Error as GssError;
 use tracing::info;
 
+use super::acceptor_credentials::Credentials;
 use super::auth_error::AuthError;
 use super::errors::{Case, KerberosError, wrong_service};
-use super::ffi;
 use super::keytab::Keytab;
 use super::names;
 use super::server::{Meters, Names};
@@ -76,19 +71,10 @@ impl Acceptor {
         names: Names,
         meters: Arc<dyn Meters>,
     ) -> Result<Acceptor, KerberosError> {
-        let path = config.keytab.display();
         let keytab = KeytabFile::open(&config.keytab)?;
         let held = keytab.now().map_err(|why| KerberosError::config(why, "put a good keytab there"))?;
         let service = service(&held, config)?;
-        let mut store = vec![(c"keytab", format!("FILE:{path}"))];
-        if let Some(cache) = &config.replay_cache {
-            writable(cache)?;
-            store.push((c"rcache", format!("file2:{}", cache.display())));
-        }
-        let creds = Credentials::acquire(store).map_err(|error| {
-            let what = format!("the Kerberos library cannot use the keytab {path}: {error}");
-            KerberosError::config(what, "check krb5.conf and the keytab: `oxkeeper doctor keytab`")
-        })?;
+        let creds = Credentials::acquire(config, &service, &held)?;
         Ok(Acceptor { creds, keytab, service, names, meters })
     }
 
@@ -106,54 +92,6 @@ impl Acceptor {
             false => Ok(keys.join(", ")),
         }
     }
-}
-
-/// What tickets are accepted with.
-struct Credentials {
-    /// Keytab and replay cache.
-    store: Vec<(&'static CStr, String)>,
-    /// The keys of `service/<host>`, whatever the host; none while the keytab has no such name.
-    hosts: OnceLock<Cred>,
-    /// All keys.
-    all: Cred,
-}
-
-impl Credentials {
-    fn acquire(store: Vec<(&'static CStr, String)>) -> Result<Credentials, GssError> {
-        let all = ffi::credential(ffi::Role::Accept, &store)?;
-        Ok(Credentials { store, hosts: OnceLock::new(), all })
-    }
-
-    /// Those for a ticket that names `ticket`.
-    ///
-    /// With all keys the library takes the first name in the keytab whose key fits for the ticket's target, and that may
-    /// be `HOST$`. They serve only a name without a host, for which GSSAPI has no other way to ask.
-    fn of(&self, service: &str, ticket: &str, keytab: Option<&Keytab>) -> Cred {
-        let bare = keytab.is_some_and(|keytab| keytab.entries.iter().any(|e| e.name == service));
-        if ticket == service && bare {
-            return self.all.clone();
-        }
-        if let Some(hosts) = self.hosts.get() {
-            return hosts.clone();
-        }
-        match ffi::credential(ffi::Role::AcceptAs(service), &self.store) {
-            Ok(hosts) => self.hosts.get_or_init(|| hosts).clone(),
-            Err(_) => self.all.clone(),
-        }
-    }
-}
-
-/// Nobody could log in without the replay cache: better to hear of it at the start. A directory that is not there
-/// yet is made by the first start, before anybody is served.
-fn writable(cache: &Path) -> Result<(), KerberosError> {
-    if cache.parent().is_some_and(|directory| !directory.exists()) {
-        return Ok(());
-    }
-    let file = OpenOptions::new().create(true).append(true).mode(0o600).open(cache);
-    file.map(drop).map_err(|error| {
-        let what = format!("the replay cache {} cannot be written: {error}", cache.display());
-        KerberosError::config(what, "make its directory writable for the server's user")
-    })
 }
 
 /// The service that the configured principal is of, spelled as in the keytab, which must have a key of it.
@@ -255,6 +193,8 @@ impl Exchange {
             return Err(Refusal::new(Reason::KrbBadToken, "a third message is asked for (DCE style)").into());
         }
         let info = context.info().map_err(|e| Refusal::new(Reason::KrbOther, e.to_string()))?;
+        let client = opened.as_ref().map(|opened| opened.client.as_str());
+        creds.refuse_replay(request.authenticator.cipher, client)?;
         let login = self.judge(&info, request, opened.as_ref())?;
         Ok((login, reply.filter(|reply| !reply.is_empty()).map(|reply| reply.to_vec())))
     }

@@ -204,7 +204,13 @@ pub(super) fn encrypt(enctype: i32, key: &[u8], usage: Usage, plain: &[u8]) -> O
 ///
 /// If other threads exist already: then the environment is left alone.
 pub fn use_krb5_conf(path: &Path) -> Result<(), KerberosError> {
-    let threads = std::fs::read_dir("/proc/self/task").map_or(0, Iterator::count);
+    if std::env::var_os("KRB5_CONFIG").is_some_and(|chosen| chosen == path) {
+        return Ok(());
+    }
+    let threads = std::fs::read_dir("/proc/self/task").map(Iterator::count).map_err(|error| {
+        let what = format!("java.security.krb5.conf cannot be applied without /proc/self/task: {error}");
+        KerberosError::config(what, "mount /proc, or set KRB5_CONFIG to the same file")
+    })?;
     if threads != 1 {
         let what = format!("krb5.conf cannot be chosen any more: the process has {threads} threads");
         return Err(KerberosError::bug(what));

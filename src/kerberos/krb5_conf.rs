@@ -17,6 +17,9 @@ use crate::limits::{KRB5_CONF_BYTES, KRB5_CONF_FILES};
 /// Where libkrb5 looks when nothing else is said.
 pub const DEFAULT_PATH: &str = "/etc/krb5.conf";
 
+/// `clockskew` unless krb5.conf sets it, in seconds.
+pub const DEFAULT_CLOCK_SKEW: i64 = 300;
+
 /// What the files say.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Krb5Conf {
@@ -49,6 +52,12 @@ impl Krb5Conf {
     /// The value of a relation, by its path: `["libdefaults", "default_realm"]`.
     pub fn first(&self, path: &[&str]) -> Option<&str> {
         self.relations.iter().find(|(at, _)| at == path).map(|(_, value)| value.as_str())
+    }
+
+    /// The difference between clocks that Kerberos tolerates, in seconds.
+    pub fn clock_skew(&self) -> i64 {
+        let configured = self.first(&["libdefaults", "clockskew"]).and_then(|text| text.parse().ok());
+        configured.unwrap_or(DEFAULT_CLOCK_SKEW)
     }
 
     /// All values of a relation.

@@ -10,6 +10,7 @@
 //! * Nothing here lets anybody in because something went wrong.
 
 mod acceptor;
+mod acceptor_credentials;
 pub mod auth_error;
 pub mod config;
 mod default_keytab;
@@ -27,6 +28,7 @@ mod mechanism;
 mod names;
 pub mod pool;
 pub mod quorum;
+mod replay;
 pub mod resolver;
 pub mod server;
 mod skew;

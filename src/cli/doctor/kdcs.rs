@@ -20,8 +20,6 @@ const PORT: u16 = 88;
 const MOST: usize = 16;
 /// Offsets of clocks that are worth a word, seconds.
 const WARN_S: i64 = 60;
-/// `clockskew` unless krb5.conf sets it, seconds.
-const SKEW_S: i64 = 300;
 /// A request beyond what one Ethernet frame carries, bytes.
 const LONG: usize = 1600;
 /// Whom to ask for when nobody in particular is meant.
@@ -203,7 +201,7 @@ fn tell(probe: &Probe, others: bool, here: &DoctorContext, realm: &str, report: 
 }
 
 fn clocks(here: &DoctorContext, kdc: Kdc, report: &mut Report) {
-    let limit = here.krb5.first(&["libdefaults", "clockskew"]).and_then(|s| s.parse().ok()).unwrap_or(SKEW_S);
+    let limit = here.krb5.clock_skew();
     let words = match kdc.offset {
         0 => "the same second".to_owned(),
         offset if offset > 0 => format!("{offset} s behind the KDC"),

@@ -288,9 +288,14 @@ pub fn default_realm() -> Result<String, KrbError> {
 pub fn canonical_host(host: &str) -> Result<String, KrbError> {
     let context = Context::new()?;
     let (host, mut raw) = (c_text(host)?, null_mut());
-    // SAFETY: a context, a text and a place for the result.
-    let code = unsafe { krb5_expand_hostname(context.0, host.as_ptr(), &mut raw) };
-    context.text(code, raw, krb5_free_string)
+    // The host is taken from a service principal, because krb5_expand_hostname exists only from MIT Kerberos 1.15 on.
+    // SAFETY: a context, two NUL-terminated strings that outlive the call, and a place for the result.
+    let code = unsafe {
+        krb5_sname_to_principal(context.0, host.as_ptr(), c"host".as_ptr(), HOST_BASED_SERVICE, &mut raw)
+    };
+    let principal = context.name(&context.own(code, raw, free_principal)?)?;
+    let name = principal.rsplit_once('@').map_or(principal.as_str(), |(name, _realm)| name);
+    Ok(name.strip_prefix("host/").unwrap_or(name).to_owned())
 }
 
 /// The ticket-granting ticket in a cache (`None`: the default cache).

@@ -60,6 +60,9 @@ pub struct RawCreds {
 /// `TKT_FLG_RENEWABLE`.
 pub const RENEWABLE: i32 = 0x0080_0000;
 
+/// `KRB5_NT_SRV_HST`.
+pub const HOST_BASED_SERVICE: i32 = 3;
+
 // The acceptor's file declares the context with an opaque type of its own: the same pointer.
 #[allow(clashing_extern_declarations)]
 #[link(name = "krb5")]
@@ -74,7 +77,13 @@ unsafe extern "C" {
     pub fn krb5_free_principal(context: *mut c_void, principal: *mut c_void);
     pub fn krb5_get_default_realm(context: *mut c_void, out: *mut *mut c_char) -> i32;
     pub fn krb5_free_default_realm(context: *mut c_void, realm: *mut c_char);
-    pub fn krb5_expand_hostname(context: *mut c_void, host: *const c_char, out: *mut *mut c_char) -> i32;
+    pub fn krb5_sname_to_principal(
+        context: *mut c_void,
+        host: *const c_char,
+        service: *const c_char,
+        name_type: i32,
+        out: *mut *mut c_void,
+    ) -> i32;
     pub fn krb5_free_string(context: *mut c_void, text: *mut c_char);
     pub fn krb5_kt_resolve(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;
     pub fn krb5_kt_close(context: *mut c_void, keytab: *mut c_void) -> i32;
