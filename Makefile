@@ -13,7 +13,7 @@ PLAIN   = $(CARGO) test --config 'profile.dev.package.oxkeeper.opt-level=0' --lo
 
 help:       ## this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 18
-	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (of make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, clients, fuzz)"
+	@echo "  Settings: PORT=2181 RUN=run, PROFILE=release (of make run), ARCH=arm64 (make package, package-test), ARGS=... (make bench, clients, fuzz, package-test)"
 
 run: quick  ## build and start three servers with Kerberos and TLS and a KDC of their own, in ./run
 	@PORT=$(PORT) packaging/run-ensemble.sh $(RUN) $(OX)
@@ -33,17 +33,17 @@ build:      ## build the release binary
 	@packaging/setup.sh build
 	$(CARGO) build --release --locked
 
-package:    ## deb and RPM with their SBOM, in ./dist; the same sources give the same bytes
-	@packaging/setup.sh build
+package:    ## deb, RPM and tarball with their SBOM, in ./dist (needs micromamba); the same sources give the same bytes
+	@packaging/setup.sh package
 	@packaging/package.sh
 
 image:      ## the container image, an OCI layout in ./dist/image and oxkeeper-image.tar beside it for `docker load`
-	@packaging/setup.sh build
+	@packaging/setup.sh package
 	@packaging/package.sh image
 
-package-test: package ## the packages installed, upgraded and removed in fresh roots, the server started from there
-	@packaging/setup.sh all
-	@. packaging/arch.sh; if [ -z "$$CROSS" ]; then tests/packages/roots.sh; else $(MAKE) quick && tests/packages/emulated.sh $(OX); fi
+package-test: package ## the packages on emulated machines, in fresh roots and with the oldest libraries (needs root)
+	@packaging/setup.sh package-test
+	@tests/packages/run $(ARGS)
 
 setup:      ## install what building and testing need, as far as this machine allows
 	@packaging/setup.sh all

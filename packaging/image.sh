@@ -29,11 +29,16 @@ take() { # take FILE...: to its own place, whichever of its two names it was giv
 }
 install -m 755 "$binary" "$root/usr/bin/oxkeeper"
 for script in zkServer.sh zkCli.sh; do ln -s oxkeeper "$root/usr/bin/$script"; done
-mapfile -t libraries < <(ldd "$binary" | grep -o '/[^ ]*')
+libraries_of() { ldd "$@" | grep -o '/[^ :]* (' | cut -d' ' -f1 | sort -u; }
+mapfile -t libraries < <(libraries_of "$binary")
 take "${libraries[@]}"
-# What libraries load by themselves: old ciphers of key stores, and ways to prove oneself to a KDC.
-libdir=$(dirname "$(printf '%s\n' "${libraries[@]}" | grep -m 1 libcrypto)")
-take "$libdir"/ossl-modules/legacy.so "$libdir"/krb5/plugins/*/*.so
+# Kerberos loads its pre-authentication plugins at run time, and they need libraries of their own.
+libdir=$(dirname "$(printf '%s\n' "${libraries[@]}" | grep -m 1 'libkrb5\.so')")
+for plugin in "$libdir"/krb5/plugins/preauth/*.so; do
+    [ ! -f "$plugin" ] || { mapfile -t needed < <(libraries_of "$plugin"); take "$plugin" "${needed[@]}"; }
+done
+# A binary that uses the system's OpenSSL loads the old ciphers of key stores from a module.
+[[ ${libraries[*]} != *libcrypto* ]] || take "$libdir"/ossl-modules/legacy.so
 printf 'root:x:0:0::/:/\nzookeeper:x:%s:%s::/data:/\n' $USER_ID $USER_ID > "$root/etc/passwd"
 printf 'root:x:0:\nzookeeper:x:%s:\n' $USER_ID > "$root/etc/group"
 printf 'hosts: files dns\n' > "$root/etc/nsswitch.conf"

@@ -1,144 +1,147 @@
 #!/bin/bash
-# package.sh: builds the deb and the RPM into dist/ (make package). The same sources give the same bytes, wherever they
-# lie: times come from the last commit, paths of this machine do not reach the binary.
+# package.sh: builds the deb, the RPM and the tarball into dist/ (make package).
 #
 #   packaging/package.sh                everything
 #   packaging/package.sh image          the container image alone (make image)
-#   packaging/package.sh stage BINARY   only what is generated, for a binary that is there (the tests do that)
+#   packaging/package.sh stage BINARY   only the generated files, for an existing binary
+#   packaging/package.sh archives       only the archives, from the files that were last staged
 #
-# ARCH=arm64 or ARCH=amd64 builds for that architecture, whichever this machine has.
+# ARCH=arm64 or ARCH=amd64 builds for that architecture, whichever this machine has. DIST names another output
+# directory, and RELEASE another release number. The same sources give the same bytes: times come from the last commit,
+# the tools are pinned in toolchain.sh, and no path of this machine reaches the binary.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-MODE=${1:-all}
 . packaging/arch.sh
-CARGO=${CARGO:-cargo}
+. packaging/toolchain.sh
+. packaging/portable.sh
 STAGE=packaging/generated
-DIST=dist
-# What a package and its binary may be: bytes, and the glibc of EL9.
+DIST=${DIST:-dist}
+# A package that exceeds this size has picked up something that it should not contain.
 MOST_BYTES=$((8 << 20))
-GLIBC=2.34
 
 say() { printf '[package] %s\n' "$*"; }
 die() { say "$*" >&2; exit 1; }
+from_git() { [ -e .git ] && git "$@"; }
 
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2> /dev/null || stat -c %Y Cargo.lock)}
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(from_git log -1 --format=%ct || stat -c %Y Cargo.lock)}
 export SOURCE_DATE_EPOCH TZ=UTC LC_ALL=C.UTF-8
 umask 022
+VERSION=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 
-# Paths of this machine are mapped by a wrapper around rustc, not by RUSTFLAGS: those would reach the names of symbols.
-build() { # build: sets binary
-    local target=${CARGO_TARGET_DIR:-target} home=${CARGO_HOME:-$HOME/.cargo} rust= c= prefix
-    mkdir -p "$target/package"
-    target=$(cd "$target/package" && pwd)
-    for prefix in "$target=/usr/src/target" "$home=/usr/src/cargo" "$PWD=/usr/src/oxkeeper"; do
-        rust+=" --remap-path-prefix='$prefix'"
-        c+=" -ffile-prefix-map=$prefix"
-    done
-    printf '#!/bin/sh\nexec "$@"%s\n' "$rust" > "$target/rustc.sh"
-    chmod +x "$target/rustc.sh"
-    say "building the release binary for $ARCH"
-    (
-        [ -z "$CROSS" ] || cross_environment
-        RUSTC_WRAPPER=$target/rustc.sh CFLAGS="${CFLAGS:-}$c" CARGO_TARGET_DIR=$target $CARGO build --release --locked
-    )
-    binary=$target/${CROSS:+$RUST_TARGET/}release/oxkeeper
+# dpkg and rpm must sort the packages of later commits as newer. The commit's time decides, because a shallow clone has
+# no usable count; the count orders commits that were made within the same second.
+release_of_commit() {
+    local count commit
+    count=$(from_git rev-list --count HEAD || echo 0)
+    commit=$(from_git rev-parse --short=10 HEAD || true)
+    echo "$(date -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S).$count${commit:+.g$commit}"
 }
-
-# Where Debian has the compiler and the libraries of another architecture.
-cross_environment() {
-    export CARGO_BUILD_TARGET=$RUST_TARGET "CARGO_TARGET_${MACHINE^^}_UNKNOWN_LINUX_GNU_LINKER=${CROSS}gcc"
-    export PKG_CONFIG_ALLOW_CROSS=1 PKG_CONFIG_LIBDIR=/usr/lib/$MACHINE-linux-gnu/pkgconfig LIBGSSAPI_IMPL=mit
-}
-
-# The highest version of glibc that a binary asks for.
-highest_glibc() {
-    ${CROSS}objdump -T "$1" | sed -n 's/.*GLIBC_\([0-9.]*\).*/\1/p' | sort -V | tail -n 1
-}
+RELEASE=${RELEASE:-$(release_of_commit)}
 
 stage() { # stage BINARY
-    local page shell
+    local shell program=("$STAGE/oxkeeper")
+    [ -z "$EMULATOR" ] || program=("$EMULATOR" "${program[@]}")
+    command -v python3 > /dev/null || die "Python 3 is needed for the list of licences"
     rm -rf "$STAGE"
     mkdir -p "$STAGE/man" "$STAGE/completions"
     say "staging manual, man pages, completions, licences, SBOM"
     packaging/manual.sh "$STAGE/manual"
-    ${CROSS}strip --strip-all --remove-section=.comment -o "$STAGE/oxkeeper" "$1"
-    $EMULATOR "$STAGE/oxkeeper" generate man "$STAGE/man"
+    "${compilers:+$compilers/bin/$TRIPLE-}strip" --strip-all --remove-section=.comment -o "$STAGE/oxkeeper" "$1"
+    "${program[@]}" generate man "$STAGE/man"
     for shell in bash zsh fish; do
-        $EMULATOR "$STAGE/oxkeeper" generate completions $shell "$STAGE/completions"
+        "${program[@]}" generate completions $shell "$STAGE/completions"
     done
-    for page in "$STAGE"/man/*.1; do gzip -9n "$page"; done
-    if command -v python3 > /dev/null; then
-        python3 packaging/sbom.py "$STAGE" "$RUST_TARGET"
-        gzip -9n "$STAGE/THIRD-PARTY.txt"
-    else
-        die "Python 3 is needed for the list of licences"
-    fi
-    find "$STAGE" -exec touch -hd "@$SOURCE_DATE_EPOCH" {} +
+    python3 packaging/sbom.py "$STAGE" "$RUST_TARGET"
+    gzip -9n "$STAGE"/man/*.1 "$STAGE/THIRD-PARTY.txt"
 }
 
-check() {
-    local have
-    have=$(highest_glibc "$STAGE/oxkeeper")
-    [ "$(printf '%s\n%s\n' "$have" $GLIBC | sort -V | tail -n 1)" = $GLIBC ] ||
-        die "the binary asks for glibc $have; EL9 has $GLIBC: $(${CROSS}objdump -T "$STAGE/oxkeeper" | grep "GLIBC_$have")"
-    say "highest glibc symbol: $have (at most $GLIBC)"
-    [ "$ARCH" = arm64 ] || return 0
-    # Kernels for Kunpeng have pages of 64 KiB, and load no segment that is aligned to less.
-    for have in $(${CROSS}readelf -lW "$STAGE/oxkeeper" | awk '$1 == "LOAD" { print $NF }'); do
-        [ $((have)) -ge 65536 ] || die "a segment of the binary is aligned to $((have)) bytes: link with -z max-page-size=65536"
-    done
+build_and_stage() {
+    install_toolchain
+    build_portable
+    stage "$binary"
+    check_portable "$STAGE/oxkeeper"
 }
 
-tool() { # tool COMMAND CRATE: is it there, or can it be had?
-    $CARGO "$1" --version > /dev/null 2>&1 && return
-    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || return
-    say "installing $2"
-    $CARGO install --locked --quiet "$2"
+tar_of() { # tar_of DIRECTORY NAME...: to standard output
+    tar --format=gnu --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=root:0 --group=root:0 -C "$1" -cf - "${@:2}"
 }
 
-made() { # made FILE
+fill_in() { # fill_in TEMPLATE
+    sed -e "s/@VERSION@/$VERSION/; s/@RELEASE@/$RELEASE/; s/@ARCH@/$ARCH/; s/@GLIBC@/$GLIBC/" \
+        -e "s/@DATE@/$(date -R -d "@$SOURCE_DATE_EPOCH")/; s/@KIBIBYTES@/${kibibytes:-}/" "$1"
+}
+
+# A deb is an ar archive of three members (deb(5)). Writing it with the toolchain's ar and xz needs no dpkg, so the
+# result is the same on every distribution.
+make_deb() {
+    local root=$work/deb control=$work/control kibibytes
+    packaging/layout.sh deb "$STAGE" "$root"
+    fill_in packaging/deb/changelog | gzip -9n > "$root/usr/share/doc/oxkeeper/changelog.Debian.gz"
+    kibibytes=$(find "$root" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')
+    mkdir "$control"
+    fill_in packaging/deb/control > "$control/control"
+    install -m 755 -t "$control" packaging/deb/{postinst,prerm,postrm}
+    find "$root/etc" -type f -printf '/etc/%P\n' | sort > "$control/conffiles"
+    (cd "$root" && find . -type f ! -path './etc/*' -printf '%P\n' | sort | xargs -d '\n' md5sum) > "$control/md5sums"
+    echo 2.0 > "$work/debian-binary"
+    tar_of "$control" . | "$packagers/bin/xz" --threads=1 > "$work/control.tar.xz"
+    tar_of "$root" . | "$packagers/bin/xz" --threads=1 > "$work/data.tar.xz"
+    "$compilers/bin/$TRIPLE-ar" rcD "$work/package.deb" "$work"/{debian-binary,control.tar.xz,data.tar.xz}
+    deliver "$work/package.deb" "oxkeeper_$VERSION-${RELEASE}_$ARCH.deb"
+}
+
+make_rpm() {
+    packaging/layout.sh rpm "$STAGE" "$work/rpm"
+    fill_in packaging/rpm/oxkeeper.spec > "$work/oxkeeper.spec"
+    # A home directory of its own keeps the builder's ~/.rpmmacros out of the package.
+    HOME=$work "$packagers/bin/rpmbuild" -bb --quiet --target "$MACHINE-linux" --define "_topdir $work/rpmbuild" \
+        --define "_tmppath $work" --define "_dbpath $work/rpmdb" --define "_sourcedir $PWD/packaging/rpm" \
+        --define "staged $work/rpm" "$work/oxkeeper.spec"
+    deliver "$work"/rpmbuild/RPMS/*/*.rpm "oxkeeper-$VERSION-$RELEASE.$MACHINE.rpm"
+}
+
+make_tarball() {
+    packaging/layout.sh tar "$STAGE" "$work/oxkeeper-$VERSION"
+    tar_of "$work" "oxkeeper-$VERSION" | gzip -9n > "$work/package.tar.gz"
+    deliver "$work/package.tar.gz" "oxkeeper-$VERSION-$RELEASE-linux-$MACHINE.tar.gz" $((MOST_BYTES * 3 / 2))
+}
+
+deliver() { # deliver FILE NAME [MOST_BYTES]
     local size
     size=$(stat -c %s "$1")
-    say "$1: $size bytes"
-    [ "$size" -le $MOST_BYTES ] || die "$1 is larger than $MOST_BYTES bytes"
+    [ "$size" -le "${3:-$MOST_BYTES}" ] || die "$2 has $size bytes, more than ${3:-$MOST_BYTES}"
+    mv "$1" "$DIST/$2"
+    say "$DIST/$2: $size bytes"
 }
 
-case $MODE in
-stage)
-    stage "$2"
+make_archives() {
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"' EXIT
+    mkdir -p "$DIST"
+    rm -f "$DIST"/oxkeeper{_*_"$ARCH".deb,-*."$MACHINE".rpm,-*-linux-"$MACHINE".tar.gz}
+    make_deb
+    make_rpm
+    make_tarball
+    cp "$STAGE/sbom.cdx.json" "$DIST/sbom${CROSS:+.$ARCH}.cdx.json"
+}
+
+case ${1:-all} in
+all)
+    build_and_stage
+    make_archives
     ;;
 image)
     [ -z "$CROSS" ] || die "the image takes its libraries from this machine: build it on one with $ARCH"
-    build
-    stage "$binary"
-    check
-    packaging/image.sh "$STAGE/oxkeeper" $DIST/image
+    build_and_stage
+    packaging/image.sh "$STAGE/oxkeeper" "$DIST/image"
     ;;
-all)
-    build
-    stage "$binary"
-    check
-    mkdir -p $DIST
-    rm -f $DIST/*_$ARCH.deb $DIST/*.$MACHINE.rpm
-    if tool deb cargo-deb; then
-        $CARGO deb --no-build --no-strip --quiet --target "$RUST_TARGET" --output $DIST/
-        made "$(echo $DIST/*_$ARCH.deb)"
-    else
-        say "not run: deb (cargo-deb is not installed and cannot be fetched)"
-    fi
-    if tool generate-rpm cargo-generate-rpm; then
-        # An RPM says when each of its files was changed; a checkout's files are as old as the checkout.
-        find packaging/{etc,wrappers,prometheus,grafana} systemd conf docs/images LICENSE \
-            -type f -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
-        $CARGO generate-rpm --arch "$MACHINE" --output $DIST/ --source-date "$SOURCE_DATE_EPOCH"
-        made "$(echo $DIST/*.$MACHINE.rpm)"
-    else
-        say "not run: RPM (cargo-generate-rpm is not installed and cannot be fetched)"
-    fi
-    cp "$STAGE/sbom.cdx.json" "$DIST/sbom${CROSS:+.$ARCH}.cdx.json"
+stage) stage "$2" ;;
+archives)
+    install_toolchain
+    make_archives
     ;;
 *)
-    sed -n '5,9p' "$0" | cut -c3-
+    sed -n '4,7p' "$0" | cut -c3-
     exit 2
     ;;
 esac

@@ -19,6 +19,7 @@ LICENCE_NAMES = ("license", "licence", "copying", "unlicense", "notice")
 
 def metadata(target):
     command = ["cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", target]
+    command += ["--features", "portable"]
     return json.loads(subprocess.run(command, check=True, capture_output=True, text=True).stdout)
 
 
@@ -30,8 +31,10 @@ def linked(meta):
         package = todo.pop()
         if package in edges:
             continue
-        normal = lambda dep: any(kind["kind"] is None for kind in dep["dep_kinds"])
-        edges[package] = sorted(dep["pkg"] for dep in nodes[package]["deps"] if normal(dep))
+        # openssl-src is a dependency of a build script, but the OpenSSL that it compiles is linked into the binary.
+        normal = lambda dep: dep["name"] == "openssl_src" or any(kind["kind"] is None for kind in dep["dep_kinds"])
+        deps = [] if "#openssl-src@" in package else nodes[package]["deps"]
+        edges[package] = sorted(dep["pkg"] for dep in deps if normal(dep))
         todo += edges[package]
     return edges
 
@@ -58,6 +61,9 @@ def component(package, sums):
         "purl": purl(package),
         "licenses": [{"expression": (package["license"] or "NOASSERTION").replace("/", " OR ")}],
     }
+    if package["name"] == "openssl-src":
+        # The crate's version ends with OpenSSL's own, which is what scanners for advisories look for.
+        entry["cpe"] = f"cpe:2.3:a:openssl:openssl:{package['version'].partition('+')[2]}:*:*:*:*:*:*:*"
     checksum = sums.get((package["name"], package["version"]))
     if checksum:
         entry["hashes"] = [{"alg": "SHA-256", "content": checksum}]
@@ -98,7 +104,7 @@ def licences(meta, edges, packages):
         name = f"{package['name']} {package['version']}"
         lines.append(f"{name}: {package['license'] or 'see its text'}")
         folder = pathlib.Path(package["manifest_path"]).parent
-        for path in sorted(folder.iterdir()):
+        for path in [*sorted(folder.iterdir()), folder / "openssl/LICENSE.txt"]:
             if path.is_file() and path.name.lower().startswith(LICENCE_NAMES):
                 texts.setdefault(path.read_text(errors="replace").strip(), []).append(f"{name}, {path.name}")
     out = ["Oxkeeper contains these libraries under these licences.", "", *lines]

@@ -1,15 +1,17 @@
 #!/bin/bash
 # Installs what a fresh Debian 12 or EL9 machine lacks to build and test Oxkeeper.
 #
-#   packaging/setup.sh build   compiler and libraries (what `make run` needs)
-#   packaging/setup.sh test    the real peers: JDK, Apache ZooKeeper, kazoo, Curator, MIT Kerberos
-#   packaging/setup.sh all     both (default)
+#   packaging/setup.sh build          compiler and libraries (what `make run` needs)
+#   packaging/setup.sh test           the real peers: JDK, Apache ZooKeeper, kazoo, Curator, MIT Kerberos
+#   packaging/setup.sh all            both (default)
+#   packaging/setup.sh package        what `make package` needs besides its own toolchain
+#   packaging/setup.sh package-test   all of the above, and the emulators and package tools of `make package-test`
 #
 # Without root it installs nothing system-wide: it prints the one command to run, and goes on with what
 # needs no root. What cannot be had is written to not-had.txt in the cache, one `name<TAB>reason` a line;
 # the tests that would need it print "not run", and never count as passed. Run again whenever you like:
-# what is there is left alone. With OXKEEPER_OFFLINE=1 nothing is fetched. With ARCH=arm64 or ARCH=amd64 the
-# compiler, the libraries and an emulator for that architecture are installed as well.
+# what is there is left alone. With OXKEEPER_OFFLINE=1 nothing is fetched. ARCH=arm64 or ARCH=amd64 selects the
+# architecture of the packages.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -27,12 +29,13 @@ has()     { command -v "$1" > /dev/null 2>&1; }
 pkgs=()   # system packages to install
 want()    { pkgs+=("$@"); }
 
-case $MODE in build|test|all) ;; *) sed -n '4,6p' "$0" | cut -c3-; exit 2 ;; esac
+case $MODE in build|test|all|package|package-test) ;; *) sed -n '4,8p' "$0" | cut -c3-; exit 2 ;; esac
 mkdir -p "$CACHE/java" || exit 1
 exec 9> "$CACHE/.lock"
 flock -n 9 || { say "another set-up is running, waiting for it"; flock 9; }
 # The list describes the tests' peers; a set-up for building alone keeps the one there is.
-[ "$MODE" = build ] || : > "$NOT_HAD"
+for_tests() { [ "$MODE" != build ] && [ "$MODE" != package ]; }
+! for_tests || : > "$NOT_HAD"
 
 if has apt-get; then FAMILY=debian; elif has dnf; then FAMILY=el; else FAMILY=other; fi
 pick() { case $FAMILY in debian) want $1 ;; el) want $2 ;; other) want "$1" ;; esac; }
@@ -53,16 +56,24 @@ lacking_for_build() {
         has cargo || want rust-toolset rustfmt clippy
     fi
 }
-lacking_for_cross_build() {
+lacking_for_packages() {
+    # OpenSSL's build is driven by Perl, and EL9 packages each of its modules separately.
+    perl -MFindBin -MIPC::Cmd -MFile::Compare -MTime::Piece -e 1 2> /dev/null || pick perl perl-core
+    has python3                                      || pick python3 python3
+    [ -n "$CROSS" ] || return 0
+    # The emulator runs the binary to generate its man pages.
     [ $FAMILY = debian ] || { say "a build for $ARCH needs Debian, or a machine with $ARCH"; exit 1; }
-    has ${CROSS}gcc                                  || want "gcc-${MACHINE/_/-}-linux-gnu" "libc6-dev-$ARCH-cross"
-    [ -e /usr/lib/$MACHINE-linux-gnu/libkrb5.so ]    || want "libkrb5-dev:$ARCH"
-    [ -e /usr/lib/$MACHINE-linux-gnu/libssl.so ]     || want "libssl-dev:$ARCH"
     has $EMULATOR                                    || want qemu-user-static
-    [ "$MODE" != build ] || return 0
-    has qemu-system-aarch64                          || want qemu-system-arm
+    [ -e /usr/lib/$MACHINE-linux-gnu/libgssapi_krb5.so.2 ] || want "libgssapi-krb5-2:$ARCH"
+}
+lacking_for_package_tests() {
+    [ $FAMILY = debian ] || return 0
+    has qemu-system-$MACHINE                         || want "qemu-system-$([ $ARCH = arm64 ] && echo arm || echo x86)"
     has mmdebstrap                                   || want mmdebstrap
     has cpio                                         || want cpio
+    has rpm                                          || want rpm
+    has lintian                                      || want lintian
+    has debootstrap || [ -x /usr/sbin/debootstrap ]  || want debootstrap
 }
 lacking_for_tests() {
     has javac                                    || pick default-jdk-headless java-17-openjdk-devel
@@ -73,15 +84,13 @@ lacking_for_tests() {
     has nc                                       || pick netcat-openbsd nmap-ncat
     has strace                                   || pick strace strace
     python3 -c 'import ensurepip, venv' 2> /dev/null || pick python3-venv python3
-    # The tests of packages: the unit's score, its sandbox, the packages themselves in fresh roots.
+    # The tests of the unit's score, its sandbox and the man pages.
     has systemd-analyze                          || pick systemd systemd
     has bwrap                                    || pick bubblewrap bubblewrap
     has man                                      || pick man-db man-db
     if [ $FAMILY = debian ]; then
         has chromium                             || want chromium
-        has rpm                                  || want rpm
-        has lintian                              || want lintian
-        has debootstrap || [ -x /usr/sbin/debootstrap ] || want debootstrap
+        has shellcheck                           || want shellcheck
         [ -x /usr/share/zookeeper/bin/zkCli.sh ] || want zookeeper
         [ -x /usr/lib/zookeeper/bin/cli_mt ]     || want zookeeper-bin
         has cmake                                || want cmake
@@ -123,14 +132,6 @@ check_rust() {
     say "Rust $MIN_RUST or newer is needed, found: ${have:-none}."
     say "Install it with rustup (the distribution's rustup package, or the installer on Rust's web site):"
     printf '\n    rustup toolchain install stable --component rustfmt --component clippy\n\n'
-    return 1
-}
-
-check_rust_target() {
-    [ -d "$(rustc --print target-libdir --target $RUST_TARGET)" ] && return 0
-    [ "${OXKEEPER_OFFLINE:-}" != 1 ] && has rustup && rustup target add $RUST_TARGET && return 0
-    say "Rust's standard library for $ARCH is missing:"
-    printf '\n    rustup target add %s\n\n' $RUST_TARGET
     return 1
 }
 
@@ -336,22 +337,32 @@ rust_client() {
     rm -rf "$target"
 }
 
+# --- the oldest MIT Kerberos that the server supports ----------------------------------------------------
+
+old_kerberos() {
+    [ "$(uname -m)" = x86_64 ] || { not_had old-krb5 "it is built for x86-64 only"; return 0; }
+    (ARCH=amd64 && . packaging/arch.sh && . packaging/toolchain.sh && kerberos_libraries "$KRB5" &&
+        ln -sfn "$kerberos" "$CACHE/old-krb5") 2> "$CACHE/old-krb5.log" ||
+        not_had old-krb5 "$(tail -n 1 "$CACHE/old-krb5.log")"
+}
+
 # --- go ----------------------------------------------------------------------------------------
 
 [ "$MODE" = test ] || lacking_for_build
-[ -z "$CROSS" ] || lacking_for_cross_build
+[[ $MODE != package* ]] || lacking_for_packages
 needed_to_build=${#pkgs[@]}
-[ "$MODE" = build ] || lacking_for_tests
+! for_tests || lacking_for_tests
+[ "$MODE" != package-test ] || lacking_for_package_tests
 install_packages || { [ "$needed_to_build" = 0 ] || failed=1; }
 [ "$MODE" = test ] || check_rust || failed=1
-[ -z "$CROSS" ] || check_rust_target || failed=1
 
-if [ "$MODE" != build ]; then
+if for_tests; then
     java_peers
     kazoo
     c_sasl
     rust_client
     prometheus_tools
+    old_kerberos
     [ -x /usr/share/zookeeper/bin/zkCli.sh ] || not_had debian-zkcli "Debian's zookeeper package is not installed"
     [ -x /usr/lib/zookeeper/bin/cli_mt ]     || not_had c-client "Debian's zookeeper-bin package is not installed"
     has krb5kdc || [ -x /usr/sbin/krb5kdc ]  || not_had kdc "MIT Kerberos' KDC is not installed"

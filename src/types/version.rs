@@ -1,25 +1,28 @@
-//! The version text that clients, scripts and dashboards read.
+//! The version texts that clients, scripts and dashboards read.
 //!
-//! # Invariants
-//!
-//! * The text begins with the release of ZooKeeper whose faces this server
-//!   has, then `-<build>, built on <date>`, as in ZooKeeper: tools take the
-//!   digits before the first `-`.
+//! ZooKeeper's version line is `<release>-<revision>, built on <date>`, and tools take the digits before the first
+//! `-`. Ours therefore begins with the ZooKeeper release that it is compatible with. `packaging/build.rs` supplies the
+//! commit and the date.
 
-/// The release of Apache ZooKeeper whose faces this server has.
+/// The release of Apache ZooKeeper that this server is compatible with.
 pub const COMPATIBLE_VERSION: &str = "3.9.5";
 
-/// What `srvr`, `stat`, `envi`, `mntr` and the admin server print as the
-/// version: ZooKeeper's form with our own build in the place of its revision.
-pub const FULL_VERSION: &str =
-    concat!("3.9.5-oxkeeper-", env!("CARGO_PKG_VERSION"), ", built on 2026-11-20 00:00 UTC");
+macro_rules! release_and_revision {
+    () => {
+        concat!("3.9.5-oxkeeper-", env!("CARGO_PKG_VERSION"), "-", env!("OXKEEPER_COMMIT"))
+    };
+}
 
-/// What `oxkeeper --version` prints behind the name: our version, and the line of `zkServer.sh version`.
+/// The version that `srvr`, `stat`, `envi`, `mntr` and the admin server print.
+pub const FULL_VERSION: &str = concat!(release_and_revision!(), ", built on ", env!("OXKEEPER_BUILD_DATE"));
+
+/// What `oxkeeper --version` prints after the program's name. `zkServer.sh version` prints the last line.
 pub const LONG_VERSION: &str = concat!(
     env!("CARGO_PKG_VERSION"),
-    "\nApache ZooKeeper, version 3.9.5-oxkeeper-",
-    env!("CARGO_PKG_VERSION"),
-    " 2026-11-20 00:00 UTC"
+    "\nApache ZooKeeper, version ",
+    release_and_revision!(),
+    " ",
+    env!("OXKEEPER_BUILD_DATE"),
 );
 
 #[cfg(test)]
@@ -34,7 +37,7 @@ mod tests {
         let (release, rest) = FULL_VERSION.split_once('-').expect("a dash");
         assert_eq!(release, COMPATIBLE_VERSION);
         let (build, date) = rest.split_once(", built on ").expect("a date");
-        assert!(build.starts_with("oxkeeper-"));
+        assert!(build.starts_with("oxkeeper-") && build.ends_with(env!("OXKEEPER_COMMIT")));
         assert_eq!(date.len(), "2026-11-20 00:00 UTC".len());
         assert!(date.ends_with(" UTC"));
     }

@@ -1,6 +1,6 @@
 //! What the packages are made of: lists of files, configuration files, man pages, completions, scripts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -16,34 +16,6 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-}
-
-/// A line of the lists of Cargo.toml: source, place, mode.
-#[derive(Debug)]
-struct Asset {
-    source: String,
-    place: String,
-    mode: String,
-}
-
-/// The lines between `[package.metadata.<tool>]` and the next table.
-fn section(tool: &str) -> String {
-    let text = fs::read_to_string(root().join("Cargo.toml")).expect("Cargo.toml");
-    let (_, section) = text.split_once(&format!("[package.metadata.{tool}]\n")).expect(tool);
-    section.split("\n[").next().expect("a section").to_owned()
-}
-
-fn assets(tool: &str) -> Vec<Asset> {
-    let section = section(tool);
-    let lines =
-        section.lines().filter(|line| line.starts_with("    [\"") || line.starts_with("    { source"));
-    let asset = |line: &str| {
-        let texts: Vec<&str> = line.split('"').skip(1).step_by(2).collect();
-        let [source, place, mode, ..] = texts.as_slice() else { panic!("{line}") };
-        let place = place.trim_start_matches('/').to_owned();
-        Asset { source: (*source).to_owned(), place, mode: (*mode).to_owned() }
-    };
-    lines.map(asset).collect()
 }
 
 /// Files of a source with one `*` at most.
@@ -62,32 +34,59 @@ fn matches(source: &str) -> Vec<PathBuf> {
         .collect()
 }
 
+/// The files of one kind of package with their permissions, from placeholders for the generated ones.
+fn layout(format: &str) -> BTreeMap<String, u32> {
+    let home = Dir::new("layout");
+    let generated = "oxkeeper sbom.cdx.json THIRD-PARTY.txt.gz manual/packages.md man/oxkeeper.1.gz \
+                     completions/oxkeeper.bash completions/_oxkeeper completions/oxkeeper.fish";
+    for name in generated.split_whitespace() {
+        home.write(&format!("generated/{name}"), "");
+    }
+    let mut command = Command::new("sh");
+    command.args(["-c", r#""$0" "$1" generated root && find root -type f -printf '%P %m\n'"#]);
+    command.arg(root().join("packaging/layout.sh")).arg(format).current_dir(home.path());
+    let (status, listed) = process::run(command, None, LIMIT).expect("an end");
+    assert!(status.success(), "{listed}");
+    let files = listed.lines().map(|line| line.rsplit_once(' ').expect(line));
+    files.map(|(path, mode)| (path.to_owned(), u32::from_str_radix(mode, 8).expect(mode))).collect()
+}
+
 #[test]
-fn both_packages_install_the_same_files_and_all_of_them_are_there() {
-    let (deb, rpm) = (assets("deb"), assets("generate-rpm"));
-    assert!(deb.len() > 20 && rpm.len() > 20);
-    for asset in deb.iter().chain(&rpm) {
-        let generated = asset.source.starts_with("packaging/generated/");
-        assert!(generated || !matches(&asset.source).is_empty(), "{asset:?} is not there");
-        for file in matches(&asset.source).iter().filter(|_| asset.mode == "755" && !generated) {
-            let mode = fs::metadata(file).expect("a file").permissions().mode();
-            assert_ne!(mode & 0o111, 0, "{} is executable in the sources, too", file.display());
+fn both_packages_keep_the_released_files_in_their_places() {
+    for (format, units) in [("deb", "lib/systemd/system"), ("rpm", "usr/lib/systemd/system")] {
+        let files = layout(format);
+        for (path, mode) in [
+            ("usr/bin/oxkeeper", 0o755),
+            ("etc/oxkeeper/zoo.cfg", 0o640),
+            ("etc/oxkeeper/jaas.conf", 0o640),
+            ("etc/oxkeeper/java.env", 0o640),
+            ("etc/oxkeeper/logging", 0o640),
+            ("usr/libexec/oxkeeper/zkEnv.sh", 0o644),
+            ("usr/libexec/oxkeeper/zkServer.sh", 0o755),
+            ("usr/libexec/oxkeeper/zkCli.sh", 0o755),
+            (&format!("{units}/oxkeeper.service"), 0o644),
+            (&format!("{units}/oxkeeper@.service"), 0o644),
+            ("usr/lib/sysusers.d/oxkeeper.conf", 0o644),
+            ("usr/lib/tmpfiles.d/oxkeeper.conf", 0o644),
+            ("usr/share/oxkeeper/systemd/zookeeper.conf", 0o644),
+            ("usr/share/oxkeeper/prometheus/rules.yml", 0o644),
+            ("usr/share/oxkeeper/grafana/oxkeeper.json", 0o644),
+            ("usr/share/doc/oxkeeper/examples/zoo.cfg.mrs", 0o644),
+            ("usr/share/doc/oxkeeper/images/console-overview.png", 0o644),
+        ] {
+            assert_eq!(files.get(path), Some(&mode), "{format}: {path}");
         }
     }
-    // Places differ where the families of distributions do.
-    let same = |assets: &[Asset]| -> BTreeMap<String, String> {
-        let place = |place: &str| {
-            place
-                .replace("usr/lib/systemd/system/", "lib/systemd/system/")
-                .replace("usr/share/zsh/site-functions/", "usr/share/zsh/vendor-completions/")
-                .replace("usr/share/licenses/", "usr/share/doc/")
-        };
-        assets.iter().map(|asset| (place(&asset.place), asset.mode.clone())).collect()
-    };
-    let (mut deb, mut rpm) = (same(&deb), same(&rpm));
-    assert!(deb.remove("usr/share/lintian/overrides/oxkeeper").is_some());
-    assert!(rpm.remove("usr/share/doc/oxkeeper/LICENSE").is_some(), "in a deb it is the file copyright");
-    assert_eq!(deb, rpm);
+}
+
+#[test]
+fn the_tarball_has_the_layout_of_zookeepers() {
+    let files = layout("tar");
+    for (path, mode) in [("bin/oxkeeper", 0o755), ("bin/zkServer.sh", 0o755), ("conf/zoo_sample.cfg", 0o644)]
+    {
+        assert_eq!(files.get(path), Some(&mode), "{path}");
+    }
+    assert!(!files.contains_key("conf/zoo.cfg"), "unpacking a newer tarball would overwrite it");
 }
 
 #[test]
@@ -111,24 +110,6 @@ fn every_link_of_the_installed_manual_leads_to_an_installed_file() {
         }
     }
     assert!(links > 50, "{links}");
-}
-
-#[test]
-fn everything_in_etc_is_a_configuration_file_and_nobody_elses_to_read() {
-    let shipped: BTreeSet<String> = matches("packaging/etc/*")
-        .iter()
-        .map(|path| format!("/etc/oxkeeper/{}", path.file_name().expect("a name").to_string_lossy()))
-        .collect();
-    let deb = section("deb");
-    let conffiles = deb.lines().find_map(|line| line.strip_prefix("conf-files = ")).expect("conf-files");
-    let listed: BTreeSet<String> = conffiles.split('"').skip(1).step_by(2).map(str::to_owned).collect();
-    assert_eq!(listed, shipped);
-    let rpm = section("generate-rpm");
-    let line = rpm.lines().find(|line| line.contains("packaging/etc/*")).expect("a line");
-    assert!(line.contains("config = \"noreplace\"") && line.contains("group = \"oxkeeper\""), "{line}");
-    for asset in assets("deb").iter().chain(&assets("generate-rpm")).filter(|a| a.place.starts_with("etc/")) {
-        assert_eq!(asset.mode, "640", "{asset:?}");
-    }
 }
 
 #[test]
@@ -180,7 +161,10 @@ fn scripts_of_the_packages_are_scripts() {
     for folder in ["packaging/deb", "packaging/rpm", "packaging/wrappers"] {
         for file in matches(&format!("{folder}/*")) {
             let name = file.display().to_string();
-            if ["changelog", "licence", "lintian-overrides"].iter().any(|text| name.ends_with(text)) {
+            if ["changelog", "control", "copyright", "lintian-overrides", ".spec"]
+                .iter()
+                .any(|text| name.ends_with(text))
+            {
                 continue;
             }
             let shell = if folder == "packaging/wrappers" { "bash" } else { "sh" };

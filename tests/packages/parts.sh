@@ -6,8 +6,8 @@ fail()    { printf 'FAILED  %s\n' "$*"; failed=1; }
 not_run() { printf 'not run %s\n' "$*"; }
 # holds DESCRIPTION COMMAND...
 holds() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then ok "$what$(figure)"; else fail "$what: $(tail -n 3 "$work/said")"; fi; }
-# A measured time is told with the part.
-figure() { sed -n -e 's/^best/: best/p' -e 's/^(busy/ &/p' "$work/said" | tr -d '\n'; }
+# A measured time or a count is printed with the part.
+figure() { sed -n -e 's/^best/: best/p' -e 's/^(busy/ &/p' -e 's/^(figure \(.*\))/: \1/p' "$work/said" | tr -d '\n'; }
 fails() { local what=$1; shift; if "$@" > "$work/said" 2>&1; then fail "$what"; else ok "$what"; fi; }
 has() { command -v "$1" > /dev/null 2>&1; }
 

@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 export LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive
 CACHE=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}
 BASE=$CACHE/bookworm.tar
-PACKAGES=libgssapi-krb5-2,libssl3,ca-certificates,krb5-user,procps
+PACKAGES=libgssapi-krb5-2,krb5-user
 . packaging/arch.sh
 . tests/packages/parts.sh
 work=$(mktemp -d "${TMPDIR:-/tmp}/oxkeeper-roots.XXXXXX")
@@ -202,8 +202,9 @@ rpm_part() {
     [ -e "$rpm" ] || { not_run "RPM: there is none in dist/"; return; }
     has rpm || { not_run "RPM: rpm is not installed"; return; }
     fresh rpm
-    holds "RPM: requires glibc, Kerberos and OpenSSL by their names on EL9" sh -c "rpm -qp --requires '$rpm' |
-        grep -c -e 'libc.so.6(GLIBC_2.34)' -e libgssapi_krb5.so.2 -e libssl.so.3 | grep -qx 3"
+    holds "RPM: requires libraries and files, not packages" sh -c "! rpm -qp --requires '$rpm' | grep -vE '^(lib.*[.]so|/|rpmlib|config)'"
+    holds "RPM: needs no feature that rpm 4.11 lacks" sh -c "! rpm -qp --requires '$rpm' | grep ^rpmlib |
+        grep -vE 'CompressedFileNames|FileDigests|PayloadFilesHavePrefix|PayloadIsXz'"
     # The root is Debian's: what the package requires is there, but not in RPM's database.
     local rpms=(rpm --root "$root" --nodeps)
     holds "RPM: database" rpm --root "$root" --initdb

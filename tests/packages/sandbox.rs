@@ -7,7 +7,7 @@
 
 use std::fs;
 use std::os::fd::AsRawFd as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -31,11 +31,9 @@ struct Sandbox {
 }
 
 impl Sandbox {
-    fn new() -> Result<Sandbox, String> {
-        let unit = Path::new(env!("CARGO_MANIFEST_DIR")).join("systemd/oxkeeper.service");
-        let unit = fs::read_to_string(unit).expect("the unit");
-        let lines = unit.lines().filter_map(|line| line.strip_prefix("SystemCallFilter="));
-        let filter = crate::packages::seccomp::filter(&lines.map(str::to_owned).collect::<Vec<_>>())?;
+    /// A sandbox with the system call filter of a file in `systemd/`.
+    fn new(unit: &str) -> Result<Sandbox, String> {
+        let filter = super::seccomp::filter(&super::seccomp::lines_of(unit))?;
         let dir = Dir::new("sandbox");
         for name in ["state", "logs", "run", "etc"] {
             fs::create_dir(dir.path().join(name)).expect("a directory");
@@ -187,7 +185,16 @@ fn wait(port: u16, server: &mut Process) {
 
 #[test]
 fn the_server_does_all_its_work_in_the_sandbox_of_the_unit() {
-    let sandbox = need!("the unit's sandbox", Sandbox::new());
+    does_all_its_work("oxkeeper.service");
+}
+
+#[test]
+fn the_server_does_all_its_work_with_the_filter_for_old_systemd() {
+    does_all_its_work("old-systemd.conf");
+}
+
+fn does_all_its_work(unit: &str) {
+    let sandbox = need!("the unit's sandbox", Sandbox::new(unit));
     is_closed(&sandbox);
     let realm = need!("Kerberos in the sandbox", Realm::start("SANDBOX.TEST"));
     let pki = Pki::new();

@@ -68,8 +68,14 @@ fn group(name: &str, into: &mut BTreeSet<String>) -> Result<(), String> {
     Ok(())
 }
 
-/// What `SystemCallFilter=` lines leave.
-fn allowed(lines: &[String]) -> Result<BTreeSet<String>, String> {
+/// The values of the `SystemCallFilter=` lines of a file in `systemd/`.
+pub fn lines_of(file: &str) -> Vec<String> {
+    let text = fs::read_to_string(format!("{}/systemd/{file}", env!("CARGO_MANIFEST_DIR"))).expect(file);
+    text.lines().filter_map(|line| line.strip_prefix("SystemCallFilter=")).map(str::to_owned).collect()
+}
+
+/// The system calls that these `SystemCallFilter=` lines allow.
+pub fn allowed(lines: &[String]) -> Result<BTreeSet<String>, String> {
     let mut calls = BTreeSet::new();
     for line in lines {
         let (taken, names) = match line.strip_prefix('~') {
@@ -77,7 +83,12 @@ fn allowed(lines: &[String]) -> Result<BTreeSet<String>, String> {
             None => (false, line.as_str()),
         };
         let mut named = BTreeSet::new();
-        names.split_whitespace().try_for_each(|name| group(name, &mut named))?;
+        for name in names.split_whitespace() {
+            match name.starts_with('@') {
+                true => group(name, &mut named)?,
+                false => drop(named.insert(name.to_owned())),
+            }
+        }
         match taken {
             true => calls.retain(|call| !named.contains(call)),
             false => calls.extend(named),

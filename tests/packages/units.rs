@@ -1,7 +1,4 @@
-//! The units: nothing that systemd 239 stumbles over, and the score of their sandbox.
-//!
-//! # Invariants
-//! * Every directive is listed here with the version that brought it.
+//! The units: what each version of systemd makes of them, and the score of their sandbox.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,8 +10,10 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::process;
 
-/// The oldest systemd that the unit starts on (EL8).
-const OLDEST: u32 = 239;
+/// The oldest systemd that the service starts on (EL7).
+const OLDEST: u32 = 219;
+/// The oldest systemd that needs no drop-in (EL8).
+const WITHOUT_DROP_IN: u32 = 239;
 
 /// Directives and the version of systemd that brought them (its NEWS).
 const DIRECTIVES: &[(&str, u32)] = &[
@@ -27,6 +26,7 @@ const DIRECTIVES: &[(&str, u32)] = &[
     ("Documentation", 201),
     ("ExecReload", 1),
     ("ExecStart", 1),
+    ("ExecStartPre", 1),
     ("Group", 1),
     ("IPAddressAllow", 235),
     ("IPAddressDeny", 235),
@@ -50,7 +50,8 @@ const DIRECTIVES: &[(&str, u32)] = &[
     ("ProtectKernelModules", 232),
     ("ProtectKernelTunables", 232),
     ("ProtectSystem", 214),
-    ("ReadWritePaths", 231),
+    ("ReadOnlyDirectories", 1),
+    ("ReadWriteDirectories", 1),
     ("RemoveIPC", 232),
     ("Restart", 1),
     ("RestartPreventExitStatus", 189),
@@ -60,7 +61,8 @@ const DIRECTIVES: &[(&str, u32)] = &[
     ("RestrictRealtime", 231),
     ("RuntimeDirectory", 211),
     ("RuntimeDirectoryMode", 211),
-    ("StartLimitBurst", 229),
+    ("StartLimitBurst", 38),
+    ("StartLimitInterval", 38),
     ("StartLimitIntervalSec", 230),
     ("StateDirectory", 235),
     ("StateDirectoryMode", 235),
@@ -102,16 +104,17 @@ fn directives(name: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn no_directive_is_too_new_for_the_oldest_systemd() {
+fn the_manual_names_every_directive_that_systemd_239_ignores() {
     let old: BTreeMap<_, _> = DIRECTIVES.iter().copied().collect();
     let later: BTreeMap<_, _> = LATER.iter().copied().collect();
-    assert!(old.values().all(|since| *since <= OLDEST) && later.values().all(|since| *since > OLDEST));
+    assert!(old.values().all(|since| *since <= WITHOUT_DROP_IN));
+    assert!(later.values().all(|since| *since > WITHOUT_DROP_IN));
     let told = fs::read_to_string(root().join("../docs/packages.md")).expect("docs/packages.md");
     for (directive, since) in LATER {
         let named = [format!("`{directive}` ({since})"), format!("`{directive}` (from {since} on)")];
         assert!(named.iter().any(|named| told.contains(named)), "{directive} is not told");
     }
-    for file in ["oxkeeper.service", "oxkeeper@.service", "ip-allow.conf", "zookeeper.conf"] {
+    for file in ["oxkeeper.service", "oxkeeper@.service", "ip-allow.conf", "zookeeper.conf", "mrs.conf"] {
         for (directive, value) in directives(file) {
             let known = old.contains_key(directive.as_str()) || later.contains_key(directive.as_str());
             assert!(known, "{file}: {directive} has no version in the list of this test");
@@ -123,6 +126,26 @@ fn no_directive_is_too_new_for_the_oldest_systemd() {
             }
         }
     }
+}
+
+#[test]
+fn the_drop_ins_for_old_systemd_use_only_what_version_219_knows() {
+    let known: BTreeMap<_, _> = DIRECTIVES.iter().copied().collect();
+    for file in ["old-systemd.conf", "old-systemd-template.conf", "zookeeper.conf"] {
+        for (directive, value) in directives(file) {
+            assert!(known[directive.as_str()] <= OLDEST, "{file}: {directive}");
+            assert!(!value.contains('@'), "{file}: groups of system calls came with version 231");
+        }
+    }
+}
+
+#[test]
+fn old_systemd_allows_no_system_call_that_a_new_one_refuses() {
+    let allowed = |file| super::seccomp::allowed(&super::seccomp::lines_of(file));
+    let new = need!("systemd's lists of system calls", allowed("oxkeeper.service"));
+    let old = allowed("old-systemd.conf").expect("names only");
+    assert!(old.len() > 100);
+    assert_eq!(old.difference(&new).collect::<Vec<_>>(), Vec::<&String>::new());
 }
 
 #[test]
@@ -139,7 +162,8 @@ fn the_template_is_the_unit_with_a_name() {
 fn the_unit_says_what_the_server_does() {
     let unit: BTreeMap<_, _> = directives("oxkeeper.service").into_iter().collect();
     assert_eq!(unit["Type"], "notify");
-    assert!(unit["ExecReload"].ends_with("kill -HUP $MAINPID"));
+    assert!(unit["ExecReload"].contains("kill -HUP $MAINPID"));
+    assert!(!unit.contains_key("PrivateUsers"), "it fails where user.max_user_namespaces is 0");
     let seconds = |key: &str| unit[key].parse::<u64>().expect(key);
     // The core wakes once a second even when there is nothing to do; two signs of life may be lost.
     assert!(
@@ -156,9 +180,11 @@ fn the_unit_says_what_the_server_does() {
 }
 
 #[test]
-fn the_account_of_zookeeper_may_read_what_its_command_names() {
-    let unit: BTreeMap<_, _> = directives("zookeeper.conf").into_iter().collect();
-    assert!(!unit["ExecStart"].contains("/etc/oxkeeper/") || unit["SupplementaryGroups"] == "oxkeeper");
+fn other_accounts_may_read_what_their_commands_name() {
+    for file in ["zookeeper.conf", "mrs.conf"] {
+        let unit: BTreeMap<_, _> = directives(file).into_iter().collect();
+        assert!(!unit["ExecStart"].contains("/etc/oxkeeper/") || unit["SupplementaryGroups"] == "oxkeeper");
+    }
 }
 
 /// A root with the unit and, if it is named, a drop-in; what `systemd-analyze security` says of its exposure.
@@ -182,12 +208,14 @@ fn exposure(drop_in: Option<&str>, threshold: &str) -> Result<(bool, String), St
 
 #[test]
 fn the_sandbox_is_as_small_as_is_said() {
-    let (small, said) = need!("systemd-analyze security", exposure(None, "11"));
+    let (small, said) = need!("systemd-analyze security", exposure(None, "13"));
     eprintln!("{said}");
     assert!(small, "{said}");
-    let (smaller, said) = exposure(Some("ip-allow.conf"), "10").expect("as before");
-    eprintln!("with the allow-list: {said}");
-    assert!(smaller, "{said}");
+    for (drop_in, threshold) in [("ip-allow.conf", "12"), ("private-users.conf", "11")] {
+        let (smaller, said) = exposure(Some(drop_in), threshold).expect("as before");
+        eprintln!("with {drop_in}: {said}");
+        assert!(smaller, "{said}");
+    }
     // The control: the threshold is one.
     let (too_small, said) = exposure(None, "5").expect("as before");
     assert!(!too_small, "{said}");
@@ -197,8 +225,8 @@ fn the_sandbox_is_as_small_as_is_said() {
 fn systemd_finds_nothing_wrong_in_the_units() {
     let home = Dir::new("verify");
     home.write("usr/bin/oxkeeper", "");
-    home.write("bin/kill", "");
-    for name in ["usr/bin/oxkeeper", "bin/kill"] {
+    home.write("bin/sh", "");
+    for name in ["usr/bin/oxkeeper", "bin/sh"] {
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         fs::set_permissions(home.path().join(name), mode).expect("executable");
     }

@@ -1,0 +1,71 @@
+#!/bin/bash
+# layout.sh deb|rpm|tar GENERATED ROOT: puts the files of one kind of package below ROOT.
+# GENERATED is the directory that `package.sh stage` has filled.
+set -euo pipefail
+[ $# = 3 ] || { sed -n '2,3p' "$0" | cut -c3-; exit 2; }
+format=$1 generated=$(realpath "$2") root=$(realpath -m "$3")
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+umask 022
+
+put() { # put MODE DIRECTORY FILE...
+    mkdir -p "$root/$2"
+    install -m "$1" -t "$root/$2" "${@:3}"
+}
+put_as() { install -D -m 644 "$2" "$root/$1"; } # put_as PATH FILE
+
+wrappers() { # wrappers DIRECTORY
+    put 755 "$1" packaging/wrappers/*.sh
+    chmod 644 "$root/$1/zkEnv.sh"
+}
+manual() { # manual DIRECTORY
+    put 644 "$1" "$generated"/manual/* "$generated/sbom.cdx.json"
+    put 644 "$1/images" docs/images/*
+    put 644 "$1/examples" conf/*
+}
+monitoring() { # monitoring DIRECTORY
+    put 644 "$1/prometheus" packaging/prometheus/rules.yml
+    put 644 "$1/grafana" packaging/grafana/oxkeeper.json
+}
+
+system_package() { # system_package UNITS ZSH_COMPLETIONS LICENCES: the directories in which distributions differ
+    put 755 usr/bin "$generated/oxkeeper"
+    put 640 etc/oxkeeper packaging/etc/*
+    wrappers usr/libexec/oxkeeper
+    put 755 usr/libexec/oxkeeper packaging/adapt-units
+    put 644 "$1" systemd/*.service
+    put 644 usr/share/oxkeeper/systemd systemd/*.conf
+    put_as usr/lib/sysusers.d/oxkeeper.conf systemd/oxkeeper.sysusers
+    put_as usr/lib/tmpfiles.d/oxkeeper.conf systemd/oxkeeper.tmpfiles
+    monitoring usr/share/oxkeeper
+    manual usr/share/doc/oxkeeper
+    put 644 usr/share/man/man1 "$generated"/man/*.gz
+    put_as usr/share/bash-completion/completions/oxkeeper "$generated/completions/oxkeeper.bash"
+    put 644 "$2" "$generated/completions/_oxkeeper"
+    put 644 usr/share/fish/vendor_completions.d "$generated/completions/oxkeeper.fish"
+    put 644 "$3" "$generated/THIRD-PARTY.txt.gz"
+}
+
+case $format in
+deb)
+    system_package lib/systemd/system usr/share/zsh/vendor-completions usr/share/doc/oxkeeper
+    put 644 usr/share/doc/oxkeeper packaging/deb/copyright
+    put_as usr/share/lintian/overrides/oxkeeper packaging/deb/lintian-overrides
+    ;;
+rpm)
+    system_package usr/lib/systemd/system usr/share/zsh/site-functions usr/share/licenses/oxkeeper
+    put 644 usr/share/licenses/oxkeeper LICENSE
+    ;;
+tar)
+    # The layout of ZooKeeper's own tarball.
+    put 755 bin "$generated/oxkeeper"
+    wrappers bin
+    put 644 conf packaging/tar/zoo_sample.cfg
+    mkdir "$root/logs"
+    monitoring share
+    manual docs
+    put 644 share/man/man1 "$generated"/man/*.gz
+    put 644 share/completions "$generated"/completions/*
+    put 644 . LICENSE "$generated/THIRD-PARTY.txt.gz"
+    ;;
+*) echo "unknown kind of package: $format" >&2; exit 2 ;;
+esac

@@ -1,0 +1,52 @@
+#!/bin/bash
+# libraries.sh: runs the Kerberos and TLS tests against the packaged binary, loaded with the glibc and the MIT Kerberos
+# of old distributions in place of this machine's.
+# shellcheck disable=SC2317 # holds calls the functions
+set -uo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit 1
+. packaging/arch.sh
+. packaging/toolchain.sh
+. tests/packages/parts.sh
+# glibc and krb5: as old as EulerOS 2.2 and CentOS 7, and as in EulerOS 2.8.
+SYSTEMS=('2.17 1.14.6' '2.28 1.16.4')
+work=$(mktemp -d "${TMPDIR:-/tmp}/libraries-of-oxkeeper.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+chmod 755 "$work"
+
+# Writes $system/oxkeeper, a script that runs the binary with only these libraries. They are copied because the tests
+# run servers as another user, who may not be able to read the cache.
+make_system() { # make_system GLIBC KRB5
+    system=$work/glibc-$1
+    glibc_libraries "$1" && kerberos_libraries "$2" && mkdir -p "$system/lib" || return 1
+    cp -L "$glibc"/{ld-linux*,lib{c,m,dl,rt,pthread,resolv,nss_files,nss_dns}.so.[0-9]} "$system/lib" &&
+        cp -L "$kerberos"/lib/lib{gssapi_krb5,krb5,k5crypto,krb5support,com_err}.so.[0-9] "$system/lib" &&
+        cp -L "$compilers/lib/libgcc_s.so.1" "$system/lib" || return 1
+    loader=$(echo "$system"/lib/ld-linux*)
+    printf '#!/bin/sh\nexec %s --library-path %s %s "$@"\n' "$loader" "$system/lib" "$binary" > "$system/oxkeeper"
+    chmod -R a+rX "$system" && chmod 755 "$system/oxkeeper"
+}
+
+loads_nothing_else() { ! "$loader" --library-path "$system/lib" --list "$binary" | grep '=> /' | grep -vF "=> $system/"; }
+
+passes() { # passes CARGO_TEST_ARGUMENT...
+    local result
+    OXKEEPER_TEST_BINARY=$system/oxkeeper cargo test --config 'profile.dev.package.oxkeeper.opt-level=0' --locked "$@" \
+        > "$work/tests" 2>&1 || { grep -E 'FAILED|panicked|^error' "$work/tests" | tr '\n' ' '; return 1; }
+    result=$(grep -oE '[1-9][0-9]* passed' "$work/tests") && echo "(figure $result)"
+    ! grep '^not run' "$OXKEEPER_NOT_RUN" && [ -n "$result" ]
+}
+
+[ "$ARCH" = amd64 ] || { not_run "old libraries: no old MIT Kerberos is built for $ARCH"; exit 0; }
+install_toolchain && tar -C "$work" -xf dist/*-"$MACHINE".tar.gz || exit 1
+binary=$(echo "$work"/oxkeeper-*/bin/oxkeeper)
+export OXKEEPER_NOT_RUN=$work/not-run
+for versions in "${SYSTEMS[@]}"; do
+    read -r glibc_version krb5_version <<< "$versions"
+    name="glibc $glibc_version, krb5 $krb5_version"
+    : > "$OXKEEPER_NOT_RUN"
+    make_system "$glibc_version" "$krb5_version" || { fail "$name: the libraries could not be fetched"; continue; }
+    holds "$name: the binary loads no library of this machine" loads_nothing_else
+    holds "$name: Kerberos and TLS" passes --test security -- --test-threads=4 \
+        kerberos::served:: kerberos::quorum:: login:: tls:: outward::caches::
+done
+exit "$failed"
