@@ -5,7 +5,6 @@ use crate::support::{Kind, Server, Spec, process};
 use crate::wire::Wire;
 use oxkeeper::proto::OpCode;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
-use std::process::Command;
 use std::time::Duration;
 
 const WORDS: &[&str] =
@@ -98,8 +97,7 @@ fn an_enormous_argument_is_an_error_and_no_crash() {
         vec!["shell", "--", &long],
         vec!["check", &long],
     ] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_oxkeeper"));
-        command.args(&args);
+        let command = crate::support::ox::command(&args);
         let (status, _) = process::run(command, None, Duration::from_secs(60)).expect("it ends");
         assert!(status.code().is_some_and(|code| code != 0 && code != 101 && code < 128), "{status}");
     }

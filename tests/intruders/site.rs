@@ -125,8 +125,8 @@ impl Site {
         let text: String = lines.into_iter().chain(members).map(|line| line + "\n").collect();
         let config = home.join("zoo.cfg");
         std::fs::write(&config, text).expect("zoo.cfg");
-        let mut command = Command::new(crate::support::ox::binary());
-        command.arg("serve").arg(format!("-Djava.security.auth.login.config={}", jaas.display())).arg(config);
+        let mut command = crate::support::ox::command(&["serve"]);
+        command.arg(format!("-Djava.security.auth.login.config={}", jaas.display())).arg(config);
         command.envs(self.realm.env());
         (command, port)
     }

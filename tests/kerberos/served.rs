@@ -15,8 +15,9 @@ use crate::kerberos::acceptor::SERVICE;
 use crate::kerberos::client::{Client, LoginOptions};
 use crate::kerberos::inside::{given, inside, run, use_tickets};
 use crate::need;
+use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
-use crate::support::{Server, Spec, ox};
+use crate::support::{Server, Spec, cache, ox, platform};
 use crate::wire::Wire;
 
 /// AUTHFAILED and SESSIONCLOSEDREQUIRESASLAUTH: a login is refused.
@@ -31,6 +32,10 @@ fn start() -> Server {
 }
 
 fn start_with(conf: &Path) -> Server {
+    ox::start(&spec(conf)).expect("a server under Kerberos")
+}
+
+fn spec(conf: &Path) -> Spec {
     let mut spec = Spec::new()
         .cfg(&format!("kerberos.keytab={}", given("KEYTAB").display()))
         .cfg("kerberos.principal=zookeeper")
@@ -38,7 +43,7 @@ fn start_with(conf: &Path) -> Server {
         .data_dir(&given("REALM_DIR").join("data"))
         .flag(&format!("-Djava.security.krb5.conf={}", conf.display()));
     spec.env = vec![("KRB5_CONFIG".to_owned(), "/nonexistent".to_owned())];
-    ox::start(&spec).expect("a server under Kerberos")
+    spec
 }
 
 /// One token to the server: the code of its reply, and the token in it.
@@ -135,7 +140,33 @@ fn a_recorded_login_is_refused() {
     if !inside() {
         return with_realm("kerberos::served::a_recorded_login_is_refused", true);
     }
+    replays_are_refused(&spec(&given("KRB5_CONFIG")));
+}
+
+#[test]
+fn a_recorded_login_is_refused_with_a_library_that_lacks_file2() {
+    let installed = need!("replays with MIT Kerberos 1.14", cache::old_kerberos());
+    if !inside() {
+        return with_realm(
+            "kerberos::served::a_recorded_login_is_refused_with_a_library_that_lacks_file2",
+            true,
+        );
+    }
+    // The server's user may not be able to read the cache.
+    let libraries = Dir::new("old-krb5");
+    for name in ["gssapi_krb5.so.2", "krb5.so.3", "k5crypto.so.3", "krb5support.so.0", "com_err.so.3"] {
+        let name = format!("lib{name}");
+        std::fs::copy(installed.join(&name), libraries.path().join(&name)).expect(&name);
+    }
+    let mut spec = spec(&given("KRB5_CONFIG"));
+    spec.env.push(("LD_LIBRARY_PATH".to_owned(), libraries.path().display().to_string()));
+    replays_are_refused(&spec);
+    assert!(given("REALM_DIR").join("data/krb5.seen").exists(), "the server did not use the old library");
+}
+
+fn replays_are_refused(spec: &Spec) {
     use_tickets(&given("ALICE"));
+    let start = || ox::start(spec).expect("a server under Kerberos");
     let server = start();
     let mut recorded = Vec::new();
     for _ in 0..RECORDED {
@@ -149,6 +180,7 @@ fn a_recorded_login_is_refused() {
     // Their source may be held off after so many refusals: that would hide what is asked here.
     let server = start();
     recorded.iter().take(3).for_each(|first| replay(server.port(), first));
+    server.logged("KRB_REPLAY");
     println!("figure: {RECORDED} of {RECORDED} recorded logins refused, and 3 of 3 after a restart");
 }
 
@@ -202,6 +234,7 @@ fn a_keytab_that_is_behind_turns_nobody_away_for_good() {
         "closed without a reply, not refused: {closed}"
     );
     server.logged("KRB_NO_KEY");
+    platform::give_to_server(&ahead);
     std::fs::rename(&ahead, &keytab).expect("the keytab is replaced");
     let (mut wire, _) = log_in(server.port(), LoginOptions::of(SERVICE)).expect("a login, without a restart");
     assert!(who_am_i(&mut wire).contains(&"sasl:alice@ZK.TEST".to_owned()));

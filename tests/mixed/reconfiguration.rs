@@ -10,7 +10,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -69,8 +68,8 @@ impl Ensemble {
         let cfg = member.dir.join("zoo.cfg");
         let command = match member.kind {
             Kind::Oxkeeper => {
-                let mut command = Command::new(ox::binary());
-                command.arg("serve").arg(&cfg);
+                let mut command = ox::command(&["serve"]);
+                command.arg(&cfg);
                 command
             }
             kind => {

@@ -50,6 +50,10 @@ fn records(log: &str, mark: &str) -> Vec<String> {
                     });
                     format!("session={at}")
                 }
+                // The two servers may run as different users.
+                None if field.starts_with("user=") && record.contains("operation=server") => {
+                    "user".to_owned()
+                }
                 None => field.to_owned(),
             })
             .collect();

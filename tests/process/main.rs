@@ -23,6 +23,7 @@ mod long_requests;
 mod metrics;
 #[path = "../packages/mod.rs"]
 mod packages;
+mod platform;
 mod rescue;
 #[path = "../shell/mod.rs"]
 mod shell;

@@ -10,7 +10,7 @@ use oxkeeper::types::{Acl, Id, perms};
 
 use crate::audit_script::{create, expect, login, set};
 use crate::support::server::{Server, Spec};
-use crate::support::{fourlw, ox, process, skip};
+use crate::support::{fourlw, ox, platform, process, skip};
 use crate::wire::Wire;
 
 /// Exit code and output of `oxkeeper rescue`, as another user if one is given.
@@ -47,7 +47,8 @@ fn root_gives_a_session_super_rights_for_a_time() {
     expect(&mut owner, OpCode::Create, &create(CreateKind::Create, "/mine", 0, mine), Code::Ok);
     let mut other = Wire::connect(server.port(), 30_000).expect("a session");
     expect(&mut other, OpCode::SetData, &set("/mine", -1), Code::NoAuth);
-    assert_eq!(rescue(&socket, other.session, "5", Some(65_534)).0, Some(2), "others cannot open the socket");
+    let another_user = Some(platform::NOBODY - 1);
+    assert_eq!(rescue(&socket, other.session, "5", another_user).0, Some(2), "others cannot open the socket");
     assert_eq!(rescue(&socket, 77, "5", None).0, Some(1), "there is no such session");
     assert_eq!(rescue(&socket, other.session, "0", None).0, Some(1), "no time at all");
     assert_eq!(rescue(&socket, other.session, "61", None).0, Some(1), "too long");

@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
-use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
@@ -198,7 +197,7 @@ fn ours(case: &(&str, Beside)) -> Seen {
     let prepared = prepare(case);
     let home = prepared.home.path();
     let command = |name: &str| {
-        let mut command = Command::new(ox::binary());
+        let mut command = crate::support::platform::as_ordinary_user(ox::binary());
         command.arg(name).arg(home.join("zoo.cfg")).current_dir(home);
         command.env_remove("JVMFLAGS").env_remove("SERVER_JVMFLAGS");
         command

@@ -51,6 +51,11 @@ pub fn rust_client() -> Result<PathBuf, String> {
     built("rust-client", "login", "rust-client")
 }
 
+/// The directory with the libraries of the oldest MIT Kerberos that the server supports.
+pub fn old_kerberos() -> Result<PathBuf, String> {
+    built("old-krb5", "lib", "old-krb5")
+}
+
 /// Python of the private environment with kazoo and what its tests need.
 pub fn kazoo_python() -> Result<PathBuf, String> {
     built("venv", "bin/python", "kazoo")

@@ -16,6 +16,7 @@ pub mod fourlw;
 pub mod java;
 pub mod kdc;
 pub mod ox;
+pub mod platform;
 pub mod ports;
 pub mod process;
 pub mod server;

@@ -1,14 +1,20 @@
 //! Command lines of this project's binary.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
-use super::Server;
 use super::server::{Kind, Spec};
+use super::{Server, platform};
 
-/// The binary under test.
+/// The binary under test: the one that Cargo built, or the program that `OXKEEPER_TEST_BINARY` names.
 pub fn binary() -> &'static Path {
-    Path::new(env!("CARGO_BIN_EXE_oxkeeper"))
+    static BINARY: LazyLock<PathBuf> = LazyLock::new(|| {
+        std::env::var_os("OXKEEPER_TEST_BINARY")
+            .unwrap_or_else(|| env!("CARGO_BIN_EXE_oxkeeper").into())
+            .into()
+    });
+    &BINARY
 }
 
 /// Starts `oxkeeper serve` and waits until it serves.
@@ -19,17 +25,20 @@ pub fn start(spec: &Spec) -> Result<Server, String> {
     Server::start(Kind::Oxkeeper, spec)
 }
 
-/// `oxkeeper <args>`.
+/// `oxkeeper <args>`. A server runs as an ordinary user; tools run as the user of the tests.
 pub fn command(args: &[&str]) -> Command {
-    let mut command = Command::new(binary());
+    let mut command = match args.first() {
+        Some(&"serve") => platform::as_ordinary_user(binary()),
+        _ => Command::new(binary()),
+    };
     command.args(args);
     command
 }
 
 /// `oxkeeper serve`.
 pub fn serve_command(spec: &Spec, config: &Path) -> Command {
-    let mut command = Command::new(binary());
-    command.arg("serve").args(&spec.flags).arg(config);
+    let mut command = command(&["serve"]);
+    command.args(&spec.flags).arg(config);
     command.envs(spec.env.iter().map(|(name, value)| (name, value)));
     command
 }

@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::platform;
+
 /// How long a process may take to end after SIGTERM before it is killed.
 const GRACE: Duration = Duration::from_secs(10);
 /// How often a running process is looked at.
@@ -35,7 +37,7 @@ impl Process {
     pub fn start_with_input(mut command: Command, log: &Path) -> io::Result<Self> {
         let out = File::options().create(true).append(true).open(log)?;
         let err = out.try_clone()?;
-        let child = command.stdout(out).stderr(err).spawn()?;
+        let child = platform::spawn(command.stdout(out).stderr(err))?;
         Ok(Self { child, log: log.to_path_buf(), ended: None })
     }
 
@@ -115,7 +117,7 @@ pub fn run(
     };
     let stdout = File::options().append(true).open(out.path()).map_err(fail)?;
     let stderr = stdout.try_clone().map_err(fail)?;
-    let child = command.stdin(stdin).stdout(stdout).stderr(stderr).spawn().map_err(fail)?;
+    let child = platform::spawn(command.stdin(stdin).stdout(stdout).stderr(stderr)).map_err(fail)?;
     let mut process = Process { child, log: out.path().to_path_buf(), ended: None };
     match process.wait(limit) {
         Some(status) => Ok((status, process.log())),

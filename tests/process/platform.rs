@@ -1,0 +1,32 @@
+//! The server on its users' machines: without privileges, and on an old kernel.
+
+use std::fs;
+
+use crate::support::{Spec, fourlw, ox};
+
+/// Guards the other tests: they find faults of this kind only as long as their servers are started like this one.
+#[test]
+fn a_server_under_test_has_no_privileges_and_an_old_kernel() {
+    let mut server = ox::start(&Spec::new()).expect("a server");
+    let status = fs::read_to_string(format!("/proc/{}/status", server.process().pid())).expect("its status");
+    let field = |name| fourlw::value(&status, name).expect(name).trim();
+    assert!(!field("Uid").split_whitespace().any(|id| id == "0"), "{status}");
+    assert_eq!(field("CapEff"), "0000000000000000");
+    assert!(!cfg!(target_arch = "x86_64") || field("Seccomp") == "2", "{status}");
+}
+
+/// A server is not dumpable, so it may not open most of /proc/self unless it runs as root.
+#[test]
+fn the_figures_of_the_process_are_known_without_privileges() {
+    let server = ox::start(&Spec::new()).expect("a server");
+    let (mntr, envi) = (server.ask("mntr"), server.ask("envi"));
+    for (text, name) in [(&mntr, "zk_open_file_descriptor_count\t"), (&envi, "os.memory.max=")] {
+        let value = text.lines().find_map(|line| line.strip_prefix(name));
+        assert!(
+            value.is_some_and(|value| !value.starts_with(['-', '0'])),
+            "{name} in {text}\n{}",
+            server.log()
+        );
+    }
+    assert_eq!(server.ask("ruok"), "imok");
+}
