@@ -49,6 +49,8 @@ struct World {
     bytes_read: u64,
     plan: Option<Plan>,
     capacity: Option<u64>,
+    /// Directories whose file system reports no size.
+    without_size: Vec<PathBuf>,
     unreadable: Vec<PathBuf>,
 }
 
@@ -157,6 +159,11 @@ impl MemDisk {
     /// Bounds the disk to `bytes` of file contents; `None` is unbounded.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.world().capacity = bytes;
+    }
+
+    /// Makes the file system at and below `dir` report no size. The capacity still applies.
+    pub fn hide_size(&self, dir: &Path) {
+        self.world().without_size.push(dir.to_owned());
     }
 
     /// Reads of this file fail with EIO.
@@ -314,10 +321,13 @@ impl Disk for MemDisk {
         Ok(())
     }
 
-    fn space(&self, _path: &Path) -> io::Result<Space> {
+    fn space(&self, path: &Path) -> io::Result<Option<Space>> {
         let w = self.world();
+        if w.without_size.iter().any(|dir| path.starts_with(dir)) {
+            return Ok(None);
+        }
         let total = w.capacity.unwrap_or(1 << 40);
-        Ok(Space { free: total.saturating_sub(w.used()), total })
+        Ok(Some(Space { free: total.saturating_sub(w.used()), total }))
     }
 }
 

@@ -100,8 +100,9 @@ pub trait Disk: Clone + Send + 'static {
     /// Keeps the folder for this process until the last clone of this disk is gone, by a lock on
     /// the file `lock` in it. `WouldBlock`: another process has it.
     fn lock(&self, folder: &Path) -> io::Result<()>;
-    /// Room on the medium that holds `path`.
-    fn space(&self, path: &Path) -> io::Result<Space>;
+    /// Room on the medium that holds `path`. `None` if the file system reports no size, as ramfs and
+    /// many FUSE and network file systems do.
+    fn space(&self, path: &Path) -> io::Result<Option<Space>>;
 
     /// Reads a small file whole, at most `limit` bytes.
     fn read_small(&self, path: &Path, limit: usize) -> io::Result<Vec<u8>> {

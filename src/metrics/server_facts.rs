@@ -128,7 +128,7 @@ own_rows! {
     "oxkeeper_keytab_key_age_seconds" "gauge" "principal" "Age of the newest key of a principal.";
     "oxkeeper_keytab_expiry_seconds" "gauge" "principal" "Seconds until the newest key is older than kerberos.keytab.maxAgeDays; negative when it is.";
     "oxkeeper_disk_free_bytes" "gauge" "dir" "Room for this server on the disk of dataDir (data) and of dataLogDir (log).";
-    "oxkeeper_disk_total_bytes" "gauge" "dir" "Size of these disks.";
+    "oxkeeper_disk_total_bytes" "gauge" "dir" "Size of these disks. Both metrics are absent for a file system that reports no size.";
     "oxkeeper_world_writable_znodes" "gauge" "" "Znodes whose ACL lets anybody write, create, delete or change the ACL.";
     "oxkeeper_subtree_znodes" "gauge" "path" "Znodes below a top-level znode, of the largest ones.";
     "oxkeeper_subtree_bytes" "gauge" "path" "Bytes of data below each of the largest top-level znodes.";

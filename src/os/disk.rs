@@ -116,12 +116,10 @@ impl Disk for RealDisk {
         Ok(())
     }
 
-    fn space(&self, path: &Path) -> io::Result<Space> {
+    fn space(&self, path: &Path) -> io::Result<Option<Space>> {
         let v = named(path, rustix::fs::statvfs(path).map_err(io::Error::from))?;
-        Ok(Space {
-            free: v.f_bavail.saturating_mul(v.f_frsize),
-            total: v.f_blocks.saturating_mul(v.f_frsize),
-        })
+        let total = v.f_blocks.saturating_mul(v.f_frsize);
+        Ok((total > 0).then(|| Space { free: v.f_bavail.saturating_mul(v.f_frsize), total }))
     }
 }
 
@@ -264,7 +262,8 @@ mod tests {
     fn room_and_permission_are_known() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
-        assert!(disk.space(dir.path()).unwrap().total > 0);
+        assert!(disk.space(dir.path()).unwrap().is_some());
+        assert_eq!(disk.space(Path::new("/proc")).unwrap(), None, "procfs reports zero blocks");
         assert!(disk.writable(dir.path()).unwrap());
     }
 }

@@ -69,12 +69,20 @@ impl<D: Disk> Space<D> {
         self.exhausted
     }
 
-    /// Looks at both media and decides anew. A medium that cannot be asked counts as it did.
+    /// Checks both file systems and updates the state. If one cannot be queried, the state stays as it is.
+    /// One that reports no size has room until a write to it fails.
     pub fn check(&mut self) {
-        let log = self.disk.space(&self.dirs.log()).map(|s| s.free);
-        let snap = self.disk.space(&self.dirs.snap()).map(|s| s.free);
+        let log = self.disk.space(&self.dirs.log());
+        let snap = self.disk.space(&self.dirs.snap());
         let (Ok(log), Ok(snap)) = (log, snap) else { return };
-        let free = log.min(snap);
+        if log.is_none() && self.exhausted {
+            // Without a size, the only evidence that space was freed is that the reserve fits again.
+            self.reserve = self.reserve || self.make_reserve().is_ok();
+            if !self.reserve {
+                return;
+            }
+        }
+        let free = log.into_iter().chain(snap).map(|space| space.free).min().unwrap_or(u64::MAX);
         let kept = if self.reserve { 0 } else { self.room.reserve };
         if self.full {
             self.full = free < self.room.good_from + kept;
@@ -87,9 +95,9 @@ impl<D: Disk> Space<D> {
         }
     }
 
-    /// Would the medium still be good with so many bytes less? If it cannot be asked: yes.
+    /// Would the medium still be good with so many bytes less? Yes, if its size is unknown.
     pub fn has_room_for(&self, bytes: u64) -> bool {
-        let free = self.disk.space(&self.dirs.log()).map_or(u64::MAX, |s| s.free);
+        let free = self.disk.space(&self.dirs.log()).ok().flatten().map_or(u64::MAX, |s| s.free);
         free >= bytes.saturating_add(self.room.good_from)
     }
 
@@ -129,13 +137,45 @@ mod tests {
     use crate::disk::mem::MemDisk;
     use std::path::Path;
 
+    const ROOM: Room = Room { full_below: 100, good_from: 200, reserve: 50 };
+
+    #[test]
+    fn a_file_system_without_a_size_is_full_only_after_a_failed_write() {
+        let disk = MemDisk::new();
+        disk.create_dir_all(Path::new("/z/version-2")).unwrap();
+        disk.hide_size(Path::new("/z"));
+        let mut space = Space::new(disk.clone(), Dirs::new(Path::new("/z"), Path::new("/z")), ROOM);
+        space.check();
+        assert!(!space.is_full() && space.has_room_for(1 << 30));
+
+        assert!(space.give_up_reserve());
+        disk.set_capacity(Some(ROOM.reserve - 1));
+        space.check();
+        assert!(space.is_full() && space.is_exhausted());
+
+        disk.set_capacity(None);
+        space.check();
+        assert!(!space.is_full() && !space.is_exhausted() && space.reserve);
+    }
+
+    #[test]
+    fn a_file_system_without_a_size_does_not_hide_a_full_one() {
+        for hidden in ["/a", "/b"] {
+            let disk = MemDisk::new();
+            disk.hide_size(Path::new(hidden));
+            disk.set_capacity(Some(ROOM.full_below - 1));
+            let mut space = Space::new(disk, Dirs::new(Path::new("/a"), Path::new("/b")), ROOM);
+            space.check();
+            assert!(space.is_full(), "{hidden}");
+        }
+    }
+
     #[test]
     fn the_state_has_a_distance_and_the_reserve_comes_back() {
         let disk = MemDisk::new();
         disk.create_dir_all(Path::new("/z/version-2")).unwrap();
         let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
-        let room = Room { full_below: 100, good_from: 200, reserve: 50 };
-        let mut space = Space::new(disk.clone(), dirs, room);
+        let mut space = Space::new(disk.clone(), dirs, ROOM);
         let mut at = |capacity: u64| {
             disk.set_capacity(Some(capacity));
             space.check();

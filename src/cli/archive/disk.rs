@@ -93,8 +93,8 @@ impl<D: Disk> Disk for ArchiveDisk<D> {
         read_only()
     }
 
-    fn space(&self, _: &Path) -> io::Result<Space> {
-        Ok(Space { free: 0, total: 0 })
+    fn space(&self, _: &Path) -> io::Result<Option<Space>> {
+        Ok(None)
     }
 }
 

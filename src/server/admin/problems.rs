@@ -37,7 +37,7 @@ pub fn problems(front: &Front, member: Option<&MemberFacts>, in_step: &[ServerId
         }
     }
     for (dir, path) in [("dataDir", &front.facts.snapshots), ("dataLogDir", &front.facts.logs)] {
-        let Ok(space) = RealDisk::new().space(path) else { continue };
+        let Ok(Some(space)) = RealDisk::new().space(path) else { continue };
         if space.free < space.total / 100 * DISK_FREE {
             let what = format!("the disk of {dir} has {} MB left", space.free / 1_000_000);
             add(what, "make room: without it nothing can be written any more");

@@ -106,7 +106,7 @@ impl Scraper {
 
     fn disks(&self) -> Vec<DiskRoom> {
         let room = |(dir, path): &(&'static str, PathBuf)| {
-            let space = RealDisk::new().space(path).ok()?;
+            let space = RealDisk::new().space(path).ok()??;
             Some(DiskRoom { dir, free: space.free, total: space.total })
         };
         self.dirs.iter().filter_map(room).collect()
