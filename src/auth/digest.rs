@@ -6,42 +6,42 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use sha1::Digest as _;
+use sha1::Digest;
+use sha3::digest::ExtendableOutput;
 
-/// `DigestAuthenticationProvider.digestAlg`, by its JCA name.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum DigestAlgorithm {
-    /// `SHA1`, the default.
-    #[default]
-    Sha1,
-    /// `SHA-256`
-    Sha256,
-    /// `SHA-512`
-    Sha512,
-}
-
-impl DigestAlgorithm {
-    /// Finds the algorithm by its JCA name, as the key spells it.
-    pub fn from_name(name: &str) -> Option<DigestAlgorithm> {
-        Some(match name.to_ascii_uppercase().as_str() {
-            "SHA1" | "SHA-1" | "SHA" => DigestAlgorithm::Sha1,
-            "SHA-256" => DigestAlgorithm::Sha256,
-            "SHA-512" => DigestAlgorithm::Sha512,
-            _ => return None,
-        })
-    }
-}
+pub use crate::config::settings::DigestAlgorithm;
 
 /// The identity of `user:password`.
 pub fn generate(algorithm: DigestAlgorithm, user_password: &str) -> String {
     let user = user_password.split(':').next().unwrap_or_default();
-    let bytes = user_password.as_bytes();
     let hash = match algorithm {
-        DigestAlgorithm::Sha1 => STANDARD.encode(sha1::Sha1::digest(bytes)),
-        DigestAlgorithm::Sha256 => STANDARD.encode(sha2::Sha256::digest(bytes)),
-        DigestAlgorithm::Sha512 => STANDARD.encode(sha2::Sha512::digest(bytes)),
+        DigestAlgorithm::Md2 => encoded::<md2::Md2>,
+        DigestAlgorithm::Md5 => encoded::<md5::Md5>,
+        DigestAlgorithm::Sha1 => encoded::<sha1::Sha1>,
+        DigestAlgorithm::Sha224 => encoded::<sha2::Sha224>,
+        DigestAlgorithm::Sha256 => encoded::<sha2::Sha256>,
+        DigestAlgorithm::Sha384 => encoded::<sha2::Sha384>,
+        DigestAlgorithm::Sha512 => encoded::<sha2::Sha512>,
+        DigestAlgorithm::Sha512_224 => encoded::<sha2::Sha512_224>,
+        DigestAlgorithm::Sha512_256 => encoded::<sha2::Sha512_256>,
+        DigestAlgorithm::Sha3_224 => encoded::<sha3::Sha3_224>,
+        DigestAlgorithm::Sha3_256 => encoded::<sha3::Sha3_256>,
+        DigestAlgorithm::Sha3_384 => encoded::<sha3::Sha3_384>,
+        DigestAlgorithm::Sha3_512 => encoded::<sha3::Sha3_512>,
+        DigestAlgorithm::Shake128 => encoded_with_length::<sha3::Shake128, 32>,
+        DigestAlgorithm::Shake256 => encoded_with_length::<sha3::Shake256, 64>,
     };
-    format!("{user}:{hash}")
+    format!("{user}:{}", hash(user_password))
+}
+
+fn encoded<D: Digest>(text: &str) -> String {
+    STANDARD.encode(D::digest(text))
+}
+
+fn encoded_with_length<D: ExtendableOutput + Default, const BYTES: usize>(text: &str) -> String {
+    let mut hash = [0; BYTES];
+    D::digest_xof(text, &mut hash);
+    STANDARD.encode(hash)
 }
 
 /// Exactly two parts at colons, trailing empty parts dropped (Java's `String.split`).
@@ -61,6 +61,22 @@ mod tests {
     fn digests_are_javas() {
         // The example of ZooKeeper's administrator's guide.
         assert_eq!(generate(DigestAlgorithm::Sha1, "super:admin"), "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=");
+    }
+
+    /// The tests of settings compare with the installed JDK, which may be too old to have SHAKE.
+    #[test]
+    fn sha3_and_shake_match_known_values() {
+        for (name, hash) in [
+            ("SHA3-256", "cRy/KPYuDpW/dtsepniTMpuiuupnWgdU9txltIfv3hA="),
+            ("SHAKE128-256", "g9g5J2/zTRqgit63GARmx2ICQdGPBsJl1FOLUvtVSEY="),
+            (
+                "SHAKE256-512",
+                "gwPVS/nQc6xPOLd34qojwGWQ89vD/cOHf2AXDsCa+qqeoGdJSTZSV0cUKgrZ7RleEyt8k2s82Nxk5Ggh+sFRiQ==",
+            ),
+        ] {
+            let algorithm = DigestAlgorithm::from_name(name).unwrap();
+            assert_eq!(generate(algorithm, "super:test"), format!("super:{hash}"));
+        }
     }
 
     #[test]

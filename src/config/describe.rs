@@ -29,6 +29,8 @@ fn kind_word(kind: Kind) -> String {
             words.join(", ")
         }
         Kind::Class { .. } => "Java class".to_owned(),
+        Kind::Digest => super::digest_algorithm::DigestAlgorithm::standard_names(),
+        Kind::Interval => "number with optional unit".to_owned(),
         Kind::Text => "text".to_owned(),
         Kind::Path => "path".to_owned(),
         Kind::Host => "host or address".to_owned(),

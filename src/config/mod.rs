@@ -7,10 +7,12 @@
 
 mod credentials;
 pub mod describe;
+mod digest_algorithm;
 pub mod dynamic;
 pub mod fair_share;
 pub mod finding;
 pub mod flags;
+mod interval;
 pub mod jaas;
 mod java_values;
 pub mod keys;

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::finding::Place;
 use super::keys;
@@ -93,6 +94,11 @@ impl ParsedValues {
     /// An integer whose 0 and negative values mean "off".
     pub fn limit(&self, id: &str) -> Option<u32> {
         Some(self.number(id)).filter(|&n| n > 0)
+    }
+
+    /// A time interval whose 0 and negative values mean "off".
+    pub fn interval(&self, id: &str) -> Option<Duration> {
+        super::interval::parse(&self.word(id)).filter(|interval| !interval.is_zero())
     }
 
     /// A port; `None` when it is neither given nor has a default.

@@ -4,7 +4,9 @@
 //!
 //! * A fault never repeats the text of a secret.
 
+use super::digest_algorithm::DigestAlgorithm;
 use super::finding::clip;
+use super::interval;
 use super::keys::{Key, Kind};
 
 /// A value that passed its row's checks.
@@ -96,7 +98,18 @@ pub fn check(key: &Key, text: &str) -> Checked {
         Kind::Host if !is_host(text) => {
             wrong(text, "neither a host name nor an address", "write one, or drop the line for all addresses")
         }
-        Kind::Path
+        Kind::Digest if DigestAlgorithm::from_name(text).is_none() => wrong(
+            text,
+            "not a known hash function",
+            &format!("write one of: {}", DigestAlgorithm::standard_names()),
+        ),
+        Kind::Interval if interval::parse(text).is_none() => {
+            let cure = "write a whole number of hours, or add one of the units ms, s, m, h and d: 30m";
+            wrong(text, "not a time interval", cure)
+        }
+        Kind::Digest
+        | Kind::Interval
+        | Kind::Path
         | Kind::Text
         | Kind::Host
         | Kind::List

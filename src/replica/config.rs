@@ -5,9 +5,9 @@
 //! * Resolved once at start: nothing here is looked up by name on the way of a request.
 
 use super::subtree_limits::SubtreeLimits;
+use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
-use crate::auth::{DigestAlgorithm, Providers};
-use crate::config::{Settings, settings};
+use crate::config::Settings;
 use crate::limits::{EPHEMERALS_AT_ONCE, EVENTS_AT_ONCE, PARTS_AT_ONCE};
 use crate::tree::TreeConfig;
 use crate::types::{ServerId, Zxid, mutant};
@@ -134,11 +134,7 @@ fn providers(s: &Settings) -> Providers {
         || auth.kerberos_keytab.is_some()
         || auth.session_require_client_sasl_auth;
     Providers {
-        digest: auth.digest_enabled.then_some(match auth.digest_alg {
-            settings::DigestAlgorithm::Sha1 => DigestAlgorithm::Sha1,
-            settings::DigestAlgorithm::Sha256 => DigestAlgorithm::Sha256,
-            settings::DigestAlgorithm::Sha512 => DigestAlgorithm::Sha512,
-        }),
+        digest: auth.digest_enabled.then_some(auth.digest_alg),
         super_digest: auth.super_digest.clone(),
         x509: s.client.secure_client_port.is_some()
             || s.client.port_unification
@@ -160,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_login_that_is_required_registers_its_scheme() {
-        let mut settings = settings::Settings::default();
+        let mut settings = Settings::default();
         assert!(!providers(&settings).sasl);
         settings.auth.session_require_client_sasl_auth = true;
         assert!(providers(&settings).sasl);

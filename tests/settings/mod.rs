@@ -7,6 +7,7 @@
 
 use crate::{need, support};
 
+mod digests;
 mod starts;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,8 +70,17 @@ struct Case {
 
 /// Every key with a value that can be wrong, with every value; hosts with those that are no names.
 fn cases() -> Vec<Case> {
-    let is_checked =
-        |key: &Key| matches!(key.kind, Kind::Bool | Kind::Int { .. } | Kind::Float(..) | Kind::Word { .. });
+    let is_checked = |key: &Key| {
+        matches!(
+            key.kind,
+            Kind::Bool
+                | Kind::Int { .. }
+                | Kind::Float(..)
+                | Kind::Word { .. }
+                | Kind::Digest
+                | Kind::Interval
+        )
+    };
     let is_named = |key: &&Key| !key.name.is_empty();
     let cases =
         keys::all().filter(is_named).flat_map(|key| VALUES.iter().map(move |value| Case { key, value }));

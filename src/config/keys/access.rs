@@ -17,7 +17,6 @@ const PROVIDERS: Kind = Kind::Class {
     ],
     strict: false,
 };
-const DIGESTS: Kind = word(&["SHA1", "SHA-1", "SHA", "SHA-256", "SHA-512"]);
 
 table! {
     Area::Acl => {
@@ -26,7 +25,7 @@ table! {
         "enableEagerACLCheck" "zookeeper.enableEagerACLCheck" BOOL, "false" "" Status::NotImplemented("the leader checks every write"), "The server a client is connected to checks ACLs before it forwards a write.";
         "DigestAuthenticationProvider.enabled" "zookeeper.DigestAuthenticationProvider.enabled" BOOL, "true" "" WORKS, "Offer the digest scheme.";
         "DigestAuthenticationProvider.superDigest" "zookeeper.DigestAuthenticationProvider.superDigest" SECRET, "" "" WORKS, "`user:base64` of a digest identity that is also the super user.";
-        "DigestAuthenticationProvider.digestAlg" "zookeeper.DigestAuthenticationProvider.digestAlg" DIGESTS, "SHA1" "" WORKS, "Hash of the digest scheme; the same on all servers.";
+        "DigestAuthenticationProvider.digestAlg" "zookeeper.DigestAuthenticationProvider.digestAlg" Kind::Digest, "SHA1" "" WORKS, "Hash of the digest scheme; the same on all servers. Case is ignored, and the JDK's aliases (SHA1, SHA256, object identifiers) are accepted.";
         "IPAuthenticationProvider.usexforwardedfor" "zookeeper.IPAuthenticationProvider.usexforwardedfor" BOOL, "false" "" none("the address of an admin request is that of its socket: headers that claim another are never consulted"), "Take the address of an admin request from X-Forwarded-For.";
         "X509AuthenticationProvider.superUser" "zookeeper.X509AuthenticationProvider.superUser" TEXT, "" "" WORKS, "X.500 name of a client certificate that is the super user.";
         "letAnySaslUserDoX" "zookeeper.letAnySaslUserDoX" TEXT, "" "" WORKS, "Every SASL user matches entries with this id; refused where a SASL login is required.";

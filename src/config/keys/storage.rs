@@ -10,7 +10,7 @@ table! {
     Area::Storage => {
         "dataLogDir" "" PATH, "= dataDir" "" WORKS, "Directory of the transaction logs, best on a device of its own.";
         "autopurge.snapRetainCount" "" raised(3), "3" "snapshots" WORKS, "Snapshots kept by the purge, with the logs they need; at least 3.";
-        "autopurge.purgeInterval" "" ANY_INT, "0" "h" WORKS, "Hours between purges; 0 is off. The first one runs at start.";
+        "autopurge.purgeInterval" "" Kind::Interval, "0" "" WORKS, "Time between purges: hours, or a number with ms, s, m, h or d (30m); 0 is off. The first one runs at start.";
         "preAllocSize" "zookeeper.preAllocSize" int(0, 1 << 40), "65536" "KiB" WORKS, "Step in which log files are preallocated; 0 is off.";
         "snapCount" "zookeeper.snapCount" raised(2), "100000" "txns" WORKS, "Transactions after which a snapshot is taken and the log rolled, at a random point of the second half.";
         "snapSizeLimitInKb" "zookeeper.snapSizeLimitInKb" int(i64::MIN, 1 << 50), "4194304" "KiB" WORKS, "Log bytes after which a snapshot is taken, at a random point of the second half; 0 or less is off.";

@@ -35,6 +35,10 @@ pub enum Kind {
         /// Whether any other name is an error (else a warning).
         strict: bool,
     },
+    /// The name of a `MessageDigest` algorithm of the JDK.
+    Digest,
+    /// A number of hours, or a number with a time unit.
+    Interval,
     /// Any text.
     Text,
     /// A path of the file system.

@@ -508,3 +508,11 @@ proptest! {
         prop_assert_eq!(loaded.settings.is_some(), !loaded.findings.has_errors());
     }
 }
+
+#[test]
+fn small_frames_and_purge_intervals_with_units_are_accepted() {
+    let text = "dataDir=/d\nclientPort=2181\njute.maxbuffer=512\nautopurge.purgeInterval=30m\n";
+    let settings = load_files(&[("/c/zoo.cfg", text)], &[], &[]).settings.unwrap();
+    assert_eq!(settings.limits.jute_maxbuffer, 512);
+    assert_eq!(settings.storage.purge_interval, Some(std::time::Duration::from_secs(1800)));
+}

@@ -7,21 +7,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use super::super::digest_algorithm::DigestAlgorithm;
 use super::super::jaas;
 use super::super::parsed_values::ParsedValues;
 use super::super::secret::Secret;
-
-/// `DigestAuthenticationProvider.digestAlg`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum DigestAlgorithm {
-    /// `SHA1`, `SHA-1`.
-    #[default]
-    Sha1,
-    /// `SHA-256`.
-    Sha256,
-    /// `SHA-512`.
-    Sha512,
-}
 
 /// ACL switches, authentication providers, SASL and Kerberos.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,11 +95,8 @@ impl Auth {
             enable_eager_acl_check: given.flag("enableEagerACLCheck"),
             digest_enabled: given.flag("DigestAuthenticationProvider.enabled"),
             super_digest: given.secret("DigestAuthenticationProvider.superDigest"),
-            digest_alg: match given.word("DigestAuthenticationProvider.digestAlg").as_str() {
-                "SHA-256" => DigestAlgorithm::Sha256,
-                "SHA-512" => DigestAlgorithm::Sha512,
-                _ => DigestAlgorithm::Sha1,
-            },
+            digest_alg: DigestAlgorithm::from_name(&given.word("DigestAuthenticationProvider.digestAlg"))
+                .unwrap_or_default(),
             ip_use_x_forwarded_for: given.flag("IPAuthenticationProvider.usexforwardedfor"),
             x509_super_user: given.text("X509AuthenticationProvider.superUser"),
             super_users,

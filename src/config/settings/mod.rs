@@ -19,7 +19,8 @@ mod tls;
 #[cfg(test)]
 mod usage_tests;
 
-pub use auth::{Auth, DigestAlgorithm};
+pub use super::digest_algorithm::DigestAlgorithm;
+pub use auth::Auth;
 pub use operate::{Admin, AdminAuth, Audit, FOUR_LETTER_WORDS, FourLw, Metrics, Safety};
 pub use quorum::{Quorum, QuorumSasl};
 pub use server::{Client, Compression, ConnectionThrottle, Limits, Session, Storage, Throttle, Tree};

@@ -6,6 +6,7 @@
 //!   reader has to know which of the two a key uses.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::super::parsed_values::ParsedValues;
 
@@ -118,8 +119,8 @@ pub struct Storage {
     pub data_log_dir: PathBuf,
     /// `autopurge.snapRetainCount`, >= 3.
     pub snap_retain_count: u32,
-    /// `autopurge.purgeInterval`, hours; `None` is off.
-    pub purge_interval: Option<u32>,
+    /// `autopurge.purgeInterval`; `None` is off.
+    pub purge_interval: Option<Duration>,
     /// `preAllocSize`, in bytes here (KiB in the key); 0 is off.
     pub pre_alloc_size: u64,
     /// `snapCount`, >= 2.
@@ -163,7 +164,7 @@ impl Storage {
             data_log_dir: given.path("dataLogDir").unwrap_or_else(|| data_dir.clone()),
             data_dir,
             snap_retain_count: given.number("autopurge.snapRetainCount"),
-            purge_interval: given.limit("autopurge.purgeInterval"),
+            purge_interval: given.interval("autopurge.purgeInterval"),
             pre_alloc_size: kib("preAllocSize").unwrap_or(0),
             snap_count: given.number("snapCount"),
             snap_size_limit: kib("snapSizeLimitInKb"),
@@ -304,7 +305,7 @@ impl Limits {
             jute_maxbuffer,
             jute_maxbuffer_extrasize: match given.has("jute.maxbuffer.extrasize") {
                 true => given.size("jute.maxbuffer.extrasize"),
-                false => jute_maxbuffer,
+                false => jute_maxbuffer.max(1024),
             },
         }
     }

@@ -284,7 +284,7 @@ impl Starting {
             core_behind: Arc::default(),
             ending: Arc::clone(&ending),
             metrics: Arc::clone(&metrics),
-            purge_every: settings.storage.purge_interval.map(|h| Duration::from_secs(3600 * u64::from(h))),
+            purge_every: settings.storage.purge_interval,
         };
         let core = Core {
             machine,
