@@ -180,8 +180,8 @@ impl Code {
                 "listquota <path>; delete something, or raise it: setquota, limit.<name>.*",
             ),
             Code::ThrottledOp => (
-                "the request waited for too long, or a limit (limit.<name>.*) refused it",
-                "fewer requests at once; look at the top talkers",
+                "the request waited longer than throttled_op_wait_time, or would exceed limit.<name>.watches",
+                "send fewer requests at once, or set fewer watches; look at the top talkers",
             ),
         }
     }

@@ -14,13 +14,14 @@ use super::keys::{Key, Kind, Status};
 use super::values::{Checked, Value, check};
 
 /// Keys of Oxkeeper alone, or what they begin with: whoever writes one means it, so a wrong value stops the start.
-const OWN: [&str; 24] = [
+const OWN: [&str; 25] = [
     "acl.compare.shortName",
     "admin.auth.",
     "audit.file",
     "audit.layout",
     "audit.required",
     "audit.whenFull",
+    "compatibleErrorCodes",
     "kerberos.allowedRealms",
     "kerberos.keytab",
     "kerberos.principal",

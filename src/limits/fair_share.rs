@@ -6,16 +6,15 @@ pub const FAIR_SHARE_LIMITS: usize = 64;
 /// What a rate lets through at once after a pause, ms of its worth.
 pub const BURST_MS: u64 = 1000;
 
-/// Longest time that a request waits for its turn, ms; one that would wait longer is refused. Well below the time-out
-/// of any session, so that its client does not take the server for dead.
-pub const LONGEST_DELAY_MS: u64 = 1000;
+/// How far ahead a request may reserve its share of a rate, ms. A request that has to wait longer is charged later, so
+/// a client that disconnects leaves little debt for the others under the same limit.
+pub const RESERVED_AHEAD_MS: u64 = 1000;
 
-/// Memory for the requests of one connection that wait, bytes. Past it further ones are refused, so that the connection
-/// is still read and its pings are seen.
-pub const DELAYED_BYTES: usize = 1 << 20;
+/// Memory for the queued requests of one connection, bytes. Beyond it the socket is not read.
+pub const QUEUED_BYTES: usize = 4 << 20;
 
-/// The same with the refusals that wait for their place, without their data: some 30,000. Past it nothing is read.
-pub const DELAYED_AND_REFUSED_BYTES: usize = 4 << 20;
+/// Delay before a queue is tried again when the server or the client's socket is busy, ms.
+pub const BUSY_RETRY_MS: u64 = 10;
 
 /// Requests that waited go on together, this often, ms: they share a wake-up and a sync of the log.
 pub const RELEASED_EVERY_MS: u64 = 50;

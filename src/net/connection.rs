@@ -134,6 +134,7 @@ where
             ready!(self.poll_word(cx));
             self.go_on_with_leftover(scratch);
             let sent = self.send(cx, scratch);
+            self.service.note_unsent(self.place.client(), self.unsent.len() - self.sent);
             let killed = self.place.waker().killed();
             match sent {
                 Poll::Ready(Err(e)) => return Poll::Ready(CloseReason::Io(e)),

@@ -247,6 +247,9 @@ pub trait Service: Send + Sync + 'static {
     /// Bytes that are outgoing.
     fn outgoing_len(&self, client: &Self::Client) -> usize;
 
+    /// Reports how many of the bytes taken by [`Service::take_outgoing`] the socket has not accepted yet.
+    fn note_unsent(&self, _client: &Self::Client, _bytes: usize) {}
+
     /// Lends an empty buffer with room, so that answers to the coming frames need no
     /// allocation; it comes back with [`Service::take_outgoing`]. Left alone when
     /// something is outgoing already.

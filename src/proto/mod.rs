@@ -6,12 +6,14 @@
 //! * A reply is appended to the connection's outgoing bytes as one complete frame.
 
 mod connect;
+mod error_codes;
 mod multi;
 mod op;
 mod reply;
 mod request;
 
 pub use connect::{ConnectRequest, ConnectResponse};
+pub use error_codes::ErrorCodes;
 pub use multi::{
     MULTI_END, MultiCursor, MultiHeader, MultiOp, read_multi, write_multi, write_multi_end,
     write_multi_header,

@@ -35,22 +35,22 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Takes one frame's body. `received` is when its last byte was read; `throttled` marks a
-/// request that waited too long in front of the node and is to be refused in its place.
+/// Takes one frame's body. `received` is when its last byte was read; `over_limit` marks a
+/// request for a watch beyond the client's limit, which is refused in order.
 pub fn accept(
     shared: &Shared,
     conn: &Arc<Conn>,
     body: &[u8],
     received: Instant,
     now: Now,
-    throttled: bool,
+    over_limit: bool,
 ) -> Accepted {
     conn.stats.received.fetch_add(1, Ordering::Relaxed);
     match conn.phase() {
         Phase::Fresh => connect(conn, body),
         Phase::Connecting => Accepted::Close("a request before the session was established"),
         Phase::Closed => Accepted::Finish,
-        Phase::Established => request(shared, conn, body, received, now, throttled),
+        Phase::Established => request(shared, conn, body, received, now, over_limit),
     }
 }
 
@@ -74,7 +74,7 @@ fn request(
     body: &[u8],
     received: Instant,
     now: Now,
-    throttled: bool,
+    over_limit: bool,
 ) -> Accepted {
     conn.touch(now.mono);
     let mut r = Reader::new(body);
@@ -91,18 +91,18 @@ fn request(
         return finish;
     }
     let served = op.filter(|op| serves(*op));
-    // What keeps a session alive, or ends it, is never refused for being late.
-    let throttled = throttled && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
+    // What keeps a session alive, or ends it, is never refused by a limit.
+    let over_limit = over_limit && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
     let waits = conn.in_flight() > 0 && !mutant::on("read-overtakes-write");
     let watches = match served {
-        Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) if !throttled => {
+        Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) if !over_limit => {
             set_watches::begin(shared, conn, op, r.rest(), waits)
         }
         _ => None,
     };
     let mut long = false;
     if let Some(op) = served
-        && !(op.is_ordered() || throttled || waits || watches.is_some())
+        && !(op.is_ordered() || over_limit || waits || watches.is_some())
         && let Some(store) = shared.store_for_clients()
     {
         let ask = Ask { conn, xid: header.xid, op, record: r.rest(), holder: Holder::Live, received };
@@ -123,7 +123,7 @@ fn request(
         record: keep(if watches.is_some() { set_watches::WITHOUT_PATHS } else { r.rest() }),
         identities: conn.identities(),
         received,
-        throttled,
+        refusal: over_limit.then(|| shared.config.error_codes.too_many_watches()),
         watches,
     }))
 }
@@ -195,7 +195,7 @@ fn unproven(shared: &Shared, conn: &Conn, xid: i32, op: Option<OpCode>) -> Optio
     let refusal = Refusal::new(Reason::AuthRequired, format!("{asked} without a login by {schemes}"));
     login::note_refusal(shared, conn, "", &refusal);
     shared.note(&Event::Denied { conn, op: op.unwrap_or(OpCode::Ping), path: "", code });
-    conn.push(|out| error_reply(out, xid, Zxid::ZERO, code));
+    conn.push(|out| error_reply(out, xid, Zxid::ZERO, shared.config.error_codes.translate(code)));
     conn.close_after_flush();
     Some(Accepted::Finish)
 }

@@ -412,7 +412,7 @@ impl Node {
         }
         let bytes = conn.push(|out| {
             let before = out.len();
-            error_reply(out, request.xid, zxid, code);
+            error_reply(out, request.xid, zxid, self.shared.config.error_codes.translate(code));
             out.len() - before
         });
         if unknown {

@@ -9,6 +9,7 @@ use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
 use crate::config::Settings;
 use crate::limits::{EPHEMERALS_AT_ONCE, EVENTS_AT_ONCE, PARTS_AT_ONCE};
+use crate::proto::ErrorCodes;
 use crate::tree::TreeConfig;
 use crate::types::{ServerId, Zxid, mutant};
 use std::time::Duration;
@@ -32,6 +33,8 @@ pub struct ReplicaConfig {
     pub enforce_quota: bool,
     /// Limits by path of `limit.<name>.*`.
     pub subtree_limits: SubtreeLimits,
+    /// `compatibleErrorCodes`.
+    pub error_codes: ErrorCodes,
     /// `closeSessionTxn.enabled`.
     pub close_session_paths: bool,
     /// `reconfigEnabled`.
@@ -102,6 +105,11 @@ impl ReplicaConfig {
             },
             enforce_quota: s.tree.enforce_quota,
             subtree_limits: SubtreeLimits::new(&s.fair_share),
+            error_codes: if s.throttle.compatible_error_codes {
+                ErrorCodes::Compatible
+            } else {
+                ErrorCodes::Current
+            },
             close_session_paths: s.tree.close_session_txn_enabled,
             reconfig_enabled: s.quorum.reconfig_enabled,
             local_sessions: false,

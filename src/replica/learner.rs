@@ -35,7 +35,7 @@ impl Node {
         let local = request.conn.session().is_some_and(|s| s.is_local());
         let refused = match request.op {
             None => Some(Code::Unimplemented),
-            Some(_) if request.throttled => Some(Code::ThrottledOp),
+            Some(_) if request.refusal.is_some() => request.refusal,
             Some(_) if is_closing(&request.conn) => Some(Code::SessionExpired),
             Some(op) if op.is_ordered() && self.storage == StorageState::Failed => Some(Code::SystemError),
             Some(op) if forwards(op) && !decodes(op, &request.record) => Some(Code::MarshallingError),

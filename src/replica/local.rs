@@ -108,7 +108,7 @@ impl Node {
         let local = request.conn.session().is_some_and(|s| s.is_local());
         let refused = match request.op {
             None => Some(Code::Unimplemented),
-            Some(_) if request.throttled => Some(Code::ThrottledOp),
+            Some(_) if request.refusal.is_some() => request.refusal,
             Some(OpCode::CloseSession) if local => None,
             Some(op) if op.is_ordered() => Some(Code::NotReadOnly),
             Some(_) => None,

@@ -114,7 +114,7 @@ fn refuse(shared: &Shared, conn: &Conn, xid: i32, refusal: &Refusal) -> SaslEnd 
         return SaslEnd::Kept(refusal.reason);
     }
     let code = if secure { Code::SessionClosedRequireSaslAuth } else { Code::AuthFailed };
-    reply(conn, xid, code, None);
+    reply(conn, xid, shared.config.error_codes.translate(code), None);
     // Whoever has proven itself by another scheme keeps its session for whoever resumes it.
     let stranger = secure && !is_proven(shared, conn) && conn.login.new_session.load(Ordering::Relaxed);
     conn.login.turned_away.store(stranger, Ordering::Release);

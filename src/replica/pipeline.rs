@@ -35,7 +35,8 @@ pub struct Request {
     /// What the connection had proven when the request came.
     pub(super) identities: Identities,
     pub(super) received: Instant,
-    pub(super) throttled: bool,
+    /// Set if a throttle or a limit has decided to refuse it.
+    pub(super) refusal: Option<Code>,
     /// Of a setWatches: the paths that are not watched yet.
     pub(super) watches: Option<Box<UnsetWatches>>,
 }
@@ -67,8 +68,11 @@ impl Request {
     /// It waited too long in front of the node: to be refused in its place. What keeps a
     /// session alive, or ends it, is never refused for being late: false then.
     pub fn throttle(&mut self) -> bool {
-        self.throttled = !matches!(self.op, Some(OpCode::Ping | OpCode::CloseSession));
-        self.throttled
+        let is_exempt = matches!(self.op, Some(OpCode::Ping | OpCode::CloseSession));
+        if !is_exempt {
+            self.refusal.get_or_insert(Code::ThrottledOp);
+        }
+        !is_exempt
     }
 }
 

@@ -30,7 +30,7 @@ impl Node {
     pub(super) fn request(&mut self, request: Request, now: Now) {
         let refused = match request.op {
             None => Some(Code::Unimplemented),
-            Some(_) if request.throttled => Some(Code::ThrottledOp),
+            Some(_) if request.refusal.is_some() => request.refusal,
             Some(op) if !op.is_ordered() || op == OpCode::Sync => {
                 if is_closing(&request.conn) {
                     self.queue(Entry::Refused(request, Code::SessionExpired), now);

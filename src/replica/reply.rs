@@ -16,7 +16,7 @@ use crate::error::Code;
 use crate::jute::Writer;
 use crate::jute::records::write_stat;
 use crate::proto::{
-    ConnectResponse, FrameBuilder, MULTI_END, OpCode, ReplyHeader, error_reply, write_multi_end,
+    ConnectResponse, ErrorCodes, FrameBuilder, MULTI_END, OpCode, ReplyHeader, error_reply, write_multi_end,
     write_multi_header,
 };
 use crate::tree::Applied;
@@ -37,6 +37,7 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
         let (id, what) = (origin.conn.session_id(), SessionEvent::Closed);
         shared.note(&Event::Session { id, what, conn: Some(&origin.conn) });
     }
+    let codes = shared.config.error_codes;
     let bytes = match origin.op {
         OpCode::CreateSession if code == Code::Ok => {
             Some(established(&origin.conn, pending.record.header.client_id, false))
@@ -48,7 +49,7 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
             origin.conn.close_after_flush();
             None
         }
-        _ => origin.conn.push(|out| frame(origin, &pending.record.txn, applied, code, zxid, out)),
+        _ => origin.conn.push(|out| frame(origin, &pending.record.txn, applied, code, codes, zxid, out)),
     };
     if origin.op == OpCode::CloseSession {
         origin.conn.close_after_flush();
@@ -94,10 +95,18 @@ pub(super) fn path_of(txn: &Txn) -> &str {
     }
 }
 
-fn frame(origin: &Origin, txn: &Txn, applied: &Applied, code: Code, zxid: Zxid, out: &mut Vec<u8>) -> usize {
+fn frame(
+    origin: &Origin,
+    txn: &Txn,
+    applied: &Applied,
+    code: Code,
+    codes: ErrorCodes,
+    zxid: Zxid,
+    out: &mut Vec<u8>,
+) -> usize {
     let start = out.len();
     if code != Code::Ok {
-        error_reply(out, origin.xid, zxid, code);
+        error_reply(out, origin.xid, zxid, codes.translate(code));
         return out.len() - start;
     }
     let frame = FrameBuilder::reply(out, ReplyHeader { xid: origin.xid, zxid, err: 0 });
@@ -114,7 +123,7 @@ fn frame(origin: &Origin, txn: &Txn, applied: &Applied, code: Code, zxid: Zxid, 
             write_stat(&mut w, &stat(applied));
         }
         (_, Txn::SetData { .. } | Txn::SetAcl { .. }) => write_stat(&mut Writer::new(out), &stat(applied)),
-        (_, Txn::Multi(_)) => multi(txn, applied, out),
+        (_, Txn::Multi(_)) => multi(txn, applied, codes, out),
         _ => {}
     }
     frame.finish(out)
@@ -124,7 +133,7 @@ fn stat(applied: &Applied) -> Stat {
     applied.stat.unwrap_or_default()
 }
 
-fn multi(txn: &Txn, applied: &Applied, out: &mut Vec<u8>) {
+fn multi(txn: &Txn, applied: &Applied, codes: ErrorCodes, out: &mut Vec<u8>) {
     let Txn::Multi(parts) = txn else { return };
     for (part, (kind_now, result)) in parts.iter().zip(&applied.parts) {
         match (*kind_now, &part.txn) {
@@ -133,6 +142,7 @@ fn multi(txn: &Txn, applied: &Applied, out: &mut Vec<u8>) {
                     Txn::Error { err } => *err,
                     _ => result.code.number(),
                 };
+                let err = Code::from_number(err).map_or(err, |code| codes.translate(code).number());
                 write_multi_header(out, MULTI_END, err);
                 Writer::new(out).i32(err);
             }

@@ -9,8 +9,7 @@
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -39,7 +38,6 @@ const RATE: u32 = 2000;
 /// Rounds of the row, and of each figure beside it. Single rounds differ by more than the target allows.
 const ROUNDS: usize = 15;
 const ROUNDS_BESIDE: usize = 5;
-const CLOSE_XID: i32 = i32::MAX;
 
 /// Runs the rows. Beside each stand a client without a limit, and one that keeps to the limit by itself.
 pub fn run(
@@ -112,63 +110,40 @@ pub fn greedy(address: &str, rate: &str, size: &str, clients: &Clients) -> io::R
         sessions.into_iter().map(|session| thread::spawn(move || ask(session, rate, size))).collect();
     io::stdin().read_to_end(&mut Vec::new())?;
     let per_second = |count: &AtomicU64| count.load(Relaxed) as f64 / begun.elapsed().as_secs_f64();
-    let (done, refused) = (per_second(&DONE), per_second(&REFUSED));
-    ENDED.store(true, Relaxed);
-    let mut close = Duration::ZERO;
-    for client in clients {
-        close = close.max(client.join().map_err(|_| io::Error::other("a client panicked"))??);
+    // The clients only return on an error. They do not close their sessions, because a close waits for the backlog.
+    if let Some(client) = clients.into_iter().find(thread::JoinHandle::is_finished) {
+        return client.join().map_err(|_| io::Error::other("a client panicked"))?;
     }
-    println!(
-        "greedy client: {done:.0} writes/s done, {refused:.0} refused, longest ping {} µs, longest close {} µs",
-        LONGEST_PING.load(Relaxed),
-        close.as_micros()
-    );
+    println!("greedy client: {:.0} writes/s done", per_second(&DONE));
     io::stdout().flush()
 }
 
-static ENDED: AtomicBool = AtomicBool::new(false);
 static DONE: AtomicU64 = AtomicU64::new(0);
-static REFUSED: AtomicU64 = AtomicU64::new(0);
-static LONGEST_PING: AtomicU64 = AtomicU64::new(0);
 
-/// Sends blocks on a schedule, a ping behind one of them each second, and a close behind the last; how long that took.
-fn ask(session: Session, rate: usize, size: usize) -> io::Result<Duration> {
+/// Sends blocks on a schedule, as far as the server reads them.
+fn ask(session: Session, rate: usize, size: usize) -> io::Result<()> {
     let mut writer = session.stream.try_clone()?;
     let blocks = BLOCKS.min(rate / CONNS);
     let block = wire::set("/bench/s0", &vec![b'x'; size]).repeat(rate / CONNS / blocks);
-    let (pinged, pings) = mpsc::channel();
-    let reader = thread::spawn(move || take_answers(session, &pings));
-    let begun = Instant::now();
-    for n in 0u32.. {
-        let due = begun + Duration::from_secs(1) / blocks as u32 * n;
+    let reader = thread::spawn(move || take_answers(session));
+    let mut due = Instant::now();
+    while !reader.is_finished() {
         thread::sleep(due.saturating_duration_since(Instant::now()));
         writer.write_all(&block)?;
-        if ENDED.load(Relaxed) {
-            break;
-        }
-        if (n as usize + 1).is_multiple_of(blocks) {
-            pinged.send(due).map_err(io::Error::other)?;
-            writer.write_all(&wire::ping())?;
-        }
+        due += Duration::from_secs(1) / blocks as u32;
     }
-    let sent = Instant::now();
-    writer.write_all(&wire::request(CLOSE_XID, op::CLOSE, |_| {}))?;
-    reader.join().map_err(|_| io::Error::other("a reader panicked"))??;
-    Ok(sent.elapsed())
+    reader.join().map_err(|_| io::Error::other("a reader panicked"))?
 }
 
-/// Counts answers until that of the close.
-fn take_answers(mut session: Session, pings: &mpsc::Receiver<Instant>) -> io::Result<()> {
+/// Counts completed writes until one fails.
+fn take_answers(mut session: Session) -> io::Result<()> {
     loop {
         session.replies.fill(&mut session.stream)?;
         while let Some(reply) = session.replies.next() {
-            if reply.xid == CLOSE_XID {
-                return (reply.err == 0).then_some(()).ok_or_else(|| io::Error::other("a close was refused"));
-            } else if reply.xid >= 0 {
-                if reply.err == 0 { &DONE } else { &REFUSED }.fetch_add(1, Relaxed);
-            } else if let Ok(due) = pings.recv() {
-                LONGEST_PING.fetch_max(due.elapsed().as_micros() as u64, Relaxed);
+            if reply.err != 0 {
+                return Err(io::Error::other(format!("a write failed with code {}", reply.err)));
             }
+            DONE.fetch_add(u64::from(reply.xid >= 0), Relaxed);
         }
     }
 }

@@ -3,6 +3,7 @@
 //! # Invariants
 //! * Times are only ever bounds that a limit gives: nothing here is a measurement.
 
+use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
 use oxkeeper::auth::{DigestAlgorithm, generate_digest};
@@ -13,6 +14,7 @@ use rustix::process::Signal;
 use crate::support::{Server, Spec, ox};
 use crate::wire::{Wire, set_record};
 
+const EPHEMERAL: i32 = 1;
 const BATCH: &str = "batch:a secret";
 
 /// `who` of the client that is limited.
@@ -45,73 +47,127 @@ fn sets(wire: &mut Wire, count: usize) -> Vec<u8> {
     out
 }
 
-#[test]
-fn who_is_over_a_limit_waits_and_is_refused_in_order_and_nobody_else_is() {
-    let server = start(&[format!("limit.batch.who={}", batch()), "limit.batch.writes=20".to_owned()]);
-    let mut other = Wire::connect(server.port(), 10_000).unwrap();
+/// The codes of the next `count` replies other than ping replies. They must arrive in order.
+fn codes(wire: &mut Wire, count: usize) -> Vec<i32> {
+    let replies = std::iter::repeat_with(|| wire.reply().unwrap());
+    let replies: Vec<_> = replies.filter(|reply| reply.xid >= 0).take(count).collect();
+    assert!(replies.is_sorted_by_key(|reply| reply.xid));
+    replies.iter().map(|reply| reply.err).collect()
+}
+
+/// A server on which the `batch` user may write so often per second, with `/n` and an unlimited client.
+fn with_write_limit(writes: u32, more: &[&str]) -> (Server, Wire) {
+    let mut lines = vec![format!("limit.batch.who={}", batch()), format!("limit.batch.writes={writes}")];
+    lines.extend(more.iter().map(|line| (*line).to_owned()));
+    let server = start(&lines);
+    let mut other = Wire::connect(server.port(), 30_000).unwrap();
     assert_eq!(other.create("/n", b"", 0).unwrap(), 0);
+    (server, other)
+}
+
+fn wait_until_deleted(wire: &mut Wire, path: &str) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while wire.get(path).unwrap().is_some() {
+        assert!(Instant::now() < deadline, "{path} still exists");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+#[test]
+fn a_client_over_its_rate_is_slowed_down_without_errors_and_no_other_client_is() {
+    let (server, mut other) = with_write_limit(20, &[]);
     let mut batch = log_in(&server);
-    let mut out = sets(&mut batch, 100);
-    let ping = batch.put(&mut out, OpCode::Ping, |_| {});
+    let mut out = sets(&mut batch, 70);
+    batch.put(&mut out, OpCode::Ping, |_| {});
     let begun = Instant::now();
     batch.send(&out).unwrap();
-    for _ in 0..200 {
-        let set = Request::SetData { path: "/n".into(), data: Some(b"y"), version: -1 };
-        assert_eq!(other.request(OpCode::SetData, &set).unwrap().err, 0, "nobody else is held back");
-    }
-    let (mut codes, mut pinged, mut last) = (Vec::new(), None, 0);
-    for _ in 0..101 {
-        let reply = batch.reply().unwrap();
-        if reply.xid < 0 {
-            pinged = Some(codes.len());
-            continue;
-        }
-        assert!(reply.xid > last && reply.xid < ping, "the answers keep their order");
-        last = reply.xid;
-        codes.push(reply.err);
-    }
-    let done = codes.iter().filter(|code| **code == 0).count();
-    assert!((40..60).contains(&done), "a second's worth at once, and one more that waited: {done}");
-    assert!(codes[..40].iter().all(|code| *code == 0), "{codes:?}");
-    assert!(codes[60..].iter().all(|code| *code == Code::ThrottledOp.number()), "{codes:?}");
-    assert!(begun.elapsed() >= Duration::from_millis(900), "the last ones waited");
-    assert!(pinged.is_some_and(|answered| answered < 60), "a ping waits behind nothing: {pinged:?}");
-    server.logged("limit.batch: ");
+    let out = sets(&mut other, 2000);
+    other.send(&out).unwrap();
+    assert_eq!(codes(&mut other, 2000), [0; 2000]);
+    let replies: Vec<_> = (0..71).map(|_| batch.reply().unwrap()).collect();
+    assert!(replies.iter().all(|reply| reply.err == 0));
+    assert!(replies.iter().filter(|reply| reply.xid >= 0).is_sorted_by_key(|reply| reply.xid));
+    assert!(replies[..60].iter().any(|reply| reply.xid < 0), "the ping skips the queue");
+    assert!(begun.elapsed() >= Duration::from_secs(2), "50 writes were beyond the burst");
+    server.logged("limit.batch: requests have to wait");
 }
 
 #[test]
-fn the_end_of_a_session_waits_behind_nothing() {
-    let server = start(&[format!("limit.batch.who={}", batch()), "limit.batch.writes=20".to_owned()]);
+fn closing_a_session_completes_its_queued_requests() {
+    let (server, _other) = with_write_limit(20, &[]);
     let mut batch = log_in(&server);
-    assert_eq!(batch.create("/n", b"", 0).unwrap(), 0);
-    let mut out = sets(&mut batch, 39);
-    let close = batch.put(&mut out, OpCode::CloseSession, |_| {});
+    let mut out = sets(&mut batch, 50);
+    batch.put(&mut out, OpCode::CloseSession, |_| {});
     batch.send(&out).unwrap();
-    let replies: Vec<_> = (0..40).map(|_| batch.reply().unwrap()).collect();
-    assert!(replies.windows(2).all(|pair| pair[0].xid < pair[1].xid));
-    assert_eq!(replies.last().map(|reply| (reply.xid, reply.err)), Some((close, 0)));
-    let refused = replies.iter().filter(|reply| reply.err == Code::ThrottledOp.number()).count();
-    assert!((1..20).contains(&refused), "what still waited is refused: {refused}");
+    assert_eq!(codes(&mut batch, 51), [0; 51]);
 }
 
 #[test]
-fn a_flood_delays_neither_the_ping_nor_the_close_behind_it() {
-    let server = start(&[format!("limit.batch.who={}", batch()), "limit.batch.writes=100".to_owned()]);
+fn a_queued_close_takes_effect_when_the_client_disconnects() {
+    let (server, mut other) = with_write_limit(1, &["minSessionTimeout=600000", "maxSessionTimeout=600000"]);
     let mut batch = log_in(&server);
-    assert_eq!(batch.create("/n", b"", 0).unwrap(), 0);
-    // Ten seconds' worth, and far more than may wait in memory.
+    assert_eq!(batch.create("/lock", b"", EPHEMERAL).unwrap(), 0);
+    let mut out = sets(&mut batch, 1000);
+    batch.put(&mut out, OpCode::CloseSession, |_| {});
+    batch.send(&out).unwrap();
+    batch.stream().shutdown(Shutdown::Write).unwrap();
+    wait_until_deleted(&mut other, "/lock");
+}
+
+#[test]
+fn a_long_queue_does_not_block_other_connections_under_the_same_limit() {
+    let (server, _other) = with_write_limit(20, &[]);
+    let mut flood = log_in(&server);
+    let out = sets(&mut flood, 20_000);
+    flood.send(&out).unwrap();
+    server.logged("limit.batch: requests have to wait");
+    let mut modest = log_in(&server);
+    let out = sets(&mut modest, 5);
+    modest.send(&out).unwrap();
+    assert_eq!(codes(&mut modest, 5), [0; 5]);
+}
+
+#[test]
+fn a_long_queue_does_not_preserve_the_session_of_a_silent_client() {
+    let (server, mut other) = with_write_limit(20, &["tickTime=200", "maxSessionTimeout=2000"]);
+    let mut batch = log_in(&server);
+    assert_eq!(batch.create("/lock", b"", EPHEMERAL).unwrap(), 0);
+    let out = sets(&mut batch, 20_000);
+    batch.send(&out).unwrap();
+    wait_until_deleted(&mut other, "/lock");
+}
+
+#[test]
+fn a_full_queue_stops_reading_and_the_server_answers_pings_in_advance() {
+    let (server, _other) = with_write_limit(1, &["tickTime=200", "maxSessionTimeout=3000"]);
+    let mut batch = log_in(&server);
+    assert_eq!(batch.create("/lock", b"", EPHEMERAL).unwrap(), 0);
+    let mut frame = Vec::new();
+    batch.put(&mut frame, OpCode::SetData, |w| set_record(w, "/n", &[b'x'; 100_000]));
+    batch.stream().set_write_timeout(Some(Duration::from_millis(200))).unwrap();
+    let accepted = (0..2000).take_while(|_| batch.send(&frame).is_ok()).count();
+    assert!(accepted < 1000, "the server buffered {accepted} requests of 100 kB");
+    // The server sends at most eight of them per session timeout, so twelve outlast the timeout.
+    let replies = std::iter::repeat_with(|| batch.reply().unwrap());
+    replies.inspect(|reply| assert_eq!(reply.err, 0)).filter(|reply| reply.xid < 0).nth(11);
+    assert!(Wire::connect(server.port(), 3000).unwrap().get("/lock").unwrap().is_some());
+}
+
+#[test]
+fn compatible_error_codes_replace_those_of_authentication_and_reconfiguration() {
+    let compatible = "compatibleErrorCodes=true".to_owned();
+    let server =
+        start(&[compatible, "enforce.auth.enabled=true".into(), "enforce.auth.schemes=digest".into()]);
+    let mut anonymous = Wire::connect(server.port(), 10_000).unwrap();
+    assert_eq!(anonymous.create("/n", b"", 0).unwrap(), Code::AuthFailed.number());
+    let mut wire = log_in(&server);
     let mut out = Vec::new();
-    for _ in 0..1000 {
-        batch.put(&mut out, OpCode::SetData, |w| set_record(w, "/n", &[b'x'; 20_000]));
-    }
-    batch.put(&mut out, OpCode::Ping, |_| {});
-    let close = batch.put(&mut out, OpCode::CloseSession, |_| {});
-    batch.send(&out).unwrap();
-    let replies: Vec<_> = (0..1002).map(|_| batch.reply().unwrap()).collect();
-    let done = replies.iter().filter(|reply| reply.err == 0).count();
-    assert!(done < 700, "they waited until {done} writes had had their turn");
-    assert!(replies.iter().any(|reply| reply.xid < 0 && reply.err == 0), "the ping is answered");
-    assert_eq!(replies.last().map(|reply| (reply.xid, reply.err)), Some((close, 0)));
+    wire.put(&mut out, OpCode::Reconfig, |w| {
+        [None, Some("1"), None].into_iter().for_each(|servers| w.string(servers));
+        w.i64(-1);
+    });
+    wire.send(&out).unwrap();
+    assert_eq!(codes(&mut wire, 1), [Code::Unimplemented.number()]);
 }
 
 #[test]
@@ -147,14 +203,14 @@ fn a_reload_changes_limits_and_ends_nothing() {
     let mut server = start(&[who, "limit.batch.writes=1".to_owned()]);
     let mut batch = log_in(&server);
     assert_eq!(batch.create("/n", b"", 0).unwrap(), 0);
+    let out = sets(&mut batch, 500);
+    batch.send(&out).unwrap();
     let config = std::fs::read_to_string(server.config()).unwrap();
     let more = config.replace("limit.batch.writes=1", "limit.batch.writes=100000");
     std::fs::write(server.config(), more).unwrap();
     server.process().signal(Signal::HUP);
     server.logged("in force now: limit.batch.writes");
-    let out = sets(&mut batch, 500);
-    batch.send(&out).unwrap();
-    assert!((0..500).all(|_| batch.reply().unwrap().err == 0));
+    assert_eq!(codes(&mut batch, 500), [0; 500], "the new limit applies to queued requests");
 }
 
 #[test]
@@ -164,13 +220,12 @@ fn the_limit_of_a_path_spares_the_super_user() {
     let server = start(&[super_user, "limit.all.path=/".to_owned(), "limit.all.writes=1".to_owned()]);
     let (mut root, mut other) = (log_in(&server), Wire::connect(server.port(), 10_000).unwrap());
     assert_eq!(root.create("/n", b"", 0).unwrap(), 0);
-    let [of_other, of_root] = [&mut other, &mut root].map(|wire| {
-        let out = sets(wire, 50);
+    for wire in [&mut other, &mut root] {
+        let out = sets(wire, 500);
         wire.send(&out).unwrap();
-        (0..50).filter(|_| wire.reply().unwrap().err == 0).count()
-    });
-    assert!(of_other < 50);
-    assert_eq!(of_root, 50);
+    }
+    assert_eq!(codes(&mut root, 500), [0; 500]);
+    server.logged("limit.all: requests have to wait");
 }
 
 #[test]

@@ -36,6 +36,7 @@ table! {
         "connection_throttle_local_session_weight" "zookeeper.connection_throttle_local_session_weight" from(1), "1" "tokens" WORKS, "Cost of a new local session.";
         "connection_throttle_renew_session_weight" "zookeeper.connection_throttle_renew_session_weight" from(1), "2" "tokens" WORKS, "Cost of a renewed session; at least that of a local one.";
         "limit.<name>.<what>" "zookeeper.limit.<name>.<what>" TEXT, "" "" WORKS, "What a client or a part of the tree may use, see fair-share.md: limit.batch.who=sasl:batch and limit.batch.writes=100.";
+        "compatibleErrorCodes" "zookeeper.compatibleErrorCodes" BOOL, "false" "" WORKS, "Oxkeeper's own: replace the error codes that Java clients before 3.7 or kazoo before 2.11 do not know; see fair-share.md.";
         "commitProcessor.numWorkerThreads" "zookeeper.commitProcessor.numWorkerThreads" ANY_INT, "= cores" "threads" STAGES, "Threads of Java's commit stage.";
         "commitProcessor.maxReadBatchSize" "zookeeper.commitProcessor.maxReadBatchSize" ANY_INT, "-1" "reads" none("reads do not queue behind commits of other sessions"), "Reads of a round of Java's commit stage.";
         "commitProcessor.maxCommitBatchSize" "zookeeper.commitProcessor.maxCommitBatchSize" from(1), "1" "commits" none("commits are applied in the batches they became durable in"), "Commits of a round of Java's commit stage.";

@@ -209,6 +209,8 @@ pub struct Throttle {
     pub request_stale_connection_check: bool,
     /// `request_throttler.shutdownTimeout`, milliseconds.
     pub request_throttler_shutdown_timeout: u32,
+    /// `compatibleErrorCodes`: send only error codes that old clients know.
+    pub compatible_error_codes: bool,
     /// `throttled_op_wait_time`, milliseconds; `None` is off.
     pub throttled_op_wait_time: Option<u32>,
     /// `largeRequestMaxBytes`: budget of all large requests together.
@@ -229,6 +231,7 @@ impl Throttle {
             request_stale_latency_check: given.flag("request_stale_latency_check"),
             request_stale_connection_check: given.flag("request_stale_connection_check"),
             request_throttler_shutdown_timeout: given.number("request_throttler.shutdownTimeout"),
+            compatible_error_codes: given.flag("compatibleErrorCodes"),
             throttled_op_wait_time: given.limit("throttled_op_wait_time"),
             large_request_max_bytes: given.size("largeRequestMaxBytes"),
             large_request_threshold: Some(given.size("largeRequestThreshold")).filter(|&n| n > 0),

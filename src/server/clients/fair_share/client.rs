@@ -2,7 +2,9 @@
 //!
 //! # Invariants
 //!
-//! * Requests of a connection keep their order: while one waits, all behind it wait, too.
+//! * Requests of a connection keep their order: while one waits, all later ones wait too.
+//! * Only the oldest request is charged, and only once. A long queue therefore does not delay other connections that
+//!   share the limit, and a changed limit applies to the requests that are already queued.
 //! * A connection counts for each of its subjects once, and no more when it is gone.
 
 use std::collections::VecDeque;
@@ -12,16 +14,19 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
+use super::keep_alive::{KeepAlive, Liveness, Reception};
 use super::meter::{Cost, Meter};
-use super::request::{Asked, without_data};
+use super::request::{Asked, operation};
 use super::rules::Rules;
 use crate::auth::{Identities, Providers, is_super};
-use crate::limits::{
-    DELAYED_AND_REFUSED_BYTES, DELAYED_BYTES, LONGEST_DELAY_MS, RELEASED_AT_ONCE, RELEASED_EVERY_MS,
-};
+use crate::limits::{QUEUED_BYTES, RELEASED_AT_ONCE, RELEASED_EVERY_MS, RESERVED_AHEAD_MS};
+use crate::proto::OpCode;
 use crate::types::Instant;
 
-/// A connection. What is atomic may be asked while somebody works on the rest.
+/// Memory that a queued request takes in addition to its frame: its slot in the queue and the allocator's overhead.
+const OVERHEAD_BYTES: usize = 48;
+
+/// A connection. The atomic fields can be read while another thread holds the state.
 #[derive(Debug, Default)]
 pub struct Client {
     state: Mutex<State>,
@@ -29,50 +34,36 @@ pub struct Client {
     answered: AtomicU64,
     /// Memory of all requests that wait.
     waiting_bytes: AtomicUsize,
+    /// Bytes of replies that the socket has not accepted yet.
+    unsent: AtomicUsize,
 }
 
-/// What belongs to the order of its requests.
+/// The part of a connection that depends on the order of its requests.
 #[derive(Debug, Default)]
 pub struct State {
     rules: Option<Arc<Rules>>,
     identities: Option<Identities>,
     meters: Vec<Arc<Meter>>,
-    waiting: VecDeque<Waiting>,
-    /// Memory of the requests that wait to go on.
-    delayed_bytes: usize,
-    /// Memory of those that wait to be refused.
-    refused_bytes: usize,
-    /// The request in front was charged, and comes again.
-    charged: bool,
-    /// Somebody will look after what waits.
+    /// Frames without their length, oldest first.
+    waiting: VecDeque<Box<[u8]>>,
+    /// The decision about the oldest request, once that has been charged or refused.
+    decision: Option<Turn>,
+    /// The meter that most recently made this queue wait.
+    bottleneck: Option<Arc<Meter>>,
+    /// Signs of life of the connection.
+    pub keep_alive: KeepAlive,
+    /// Whether the release loop will visit this connection.
     pub is_scheduled: bool,
 }
 
-/// A request that waits.
-#[derive(Debug)]
-pub struct Waiting {
-    /// When it may go on.
-    pub from: Instant,
-    /// Its frame, without the length.
-    pub body: Vec<u8>,
-    /// It is to be refused in its place.
-    pub refused: bool,
-}
-
-impl Waiting {
-    fn bytes(&self) -> usize {
-        size_of::<Waiting>() + self.body.len()
-    }
-}
-
-/// When a request goes on.
+/// When a request may proceed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Turn {
     /// At once.
     Now,
-    /// Then.
-    At(Instant),
-    /// Never: it is refused in its place.
+    /// Not before this time, when the caller has to ask again.
+    NotBefore(Instant),
+    /// Never, because it would exceed the limit on watches.
     Refused,
 }
 
@@ -87,63 +78,78 @@ impl Client {
         self.answered.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Does so much wait that nothing more may be read?
-    pub fn is_full(&self) -> bool {
-        self.waiting_bytes.load(Ordering::Relaxed) >= DELAYED_AND_REFUSED_BYTES
+    /// Bytes of replies that the socket has not accepted yet.
+    pub fn unsent(&self) -> usize {
+        self.unsent.load(Ordering::Relaxed)
     }
 
-    /// Does a request wait?
+    /// Updates [`Client::unsent`].
+    pub fn set_unsent(&self, bytes: usize) {
+        self.unsent.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Whether the queue is so long that the socket must not be read.
+    pub fn is_full(&self) -> bool {
+        self.waiting_bytes.load(Ordering::Relaxed) >= QUEUED_BYTES
+    }
+
+    /// Whether any request is queued.
     pub fn has_waiting(&self) -> bool {
         self.waiting_bytes.load(Ordering::Relaxed) > 0
     }
 
-    /// Puts a request behind those that wait; when the first of them is due.
-    pub fn push(&self, state: &mut State, turn: Turn, body: &[u8], now: Instant) -> Instant {
-        let last = state.waiting.back().map_or(now, |last| last.from);
-        let (from, refused) = match turn {
-            Turn::Now => (last, false),
-            Turn::At(at) => (last.max(at), false),
-            Turn::Refused => (last, true),
-        };
-        let waiting =
-            Waiting { from, body: if refused { without_data(body) } else { body.to_vec() }, refused };
-        *state.bytes_like(&waiting) += waiting.bytes();
-        state.waiting.push_back(waiting);
-        self.note_size(state);
-        state.waiting.front().map_or(now, |first| first.from)
+    /// Appends a request to the queue.
+    pub fn push(&self, state: &mut State, body: &[u8], now: Instant) {
+        if let Some(meter) = &state.bottleneck {
+            meter.rule.met(&meter.who, "requests have to wait", false, now);
+        }
+        state.waiting.push_back(body.into());
+        self.waiting_bytes.fetch_add(body.len() + OVERHEAD_BYTES, Ordering::Relaxed);
+        if self.is_full() {
+            state.keep_alive.paused();
+        }
     }
 
-    /// The next request that is due; without a time whichever is next.
-    pub fn pop(&self, state: &mut State, now: Option<Instant>) -> Option<Waiting> {
-        state.waiting.front().filter(|first| now.is_none_or(|now| first.from <= now))?;
-        let due = state.waiting.pop_front()?;
-        *state.bytes_like(&due) -= due.bytes();
+    /// Offers the oldest request to `process`, which returns `Ok` if it has consumed the request.
+    /// Returns `None` if the queue is empty.
+    pub fn process_oldest<E>(
+        &self,
+        state: &mut State,
+        process: impl FnOnce(&mut State, &[u8]) -> Result<(), E>,
+    ) -> Option<Result<(), E>> {
+        let body = state.waiting.pop_front()?;
+        let outcome = process(state, &body);
+        if outcome.is_err() {
+            state.waiting.push_front(body);
+            return Some(outcome);
+        }
+        self.waiting_bytes.fetch_sub(body.len() + OVERHEAD_BYTES, Ordering::Relaxed);
         if state.waiting.is_empty() {
             state.waiting.shrink_to(RELEASED_AT_ONCE);
+            state.bottleneck = None;
         }
-        self.note_size(state);
-        Some(due)
+        Some(outcome)
     }
 
-    /// It could not go on: it comes first again.
-    pub fn put_back(&self, state: &mut State, waiting: Waiting) {
-        *state.bytes_like(&waiting) += waiting.bytes();
-        state.waiting.push_front(waiting);
-        self.note_size(state);
-    }
-
-    /// Nothing that waits goes on any more.
+    /// Drops all queued requests.
     pub fn forget_waiting(&self, state: &mut State) {
         state.waiting.clear();
-        (state.delayed_bytes, state.refused_bytes) = (0, 0);
-        self.note_size(state);
+        self.waiting_bytes.store(0, Ordering::Relaxed);
     }
 
-    fn note_size(&self, state: &State) {
-        self.waiting_bytes.store(state.delayed_bytes + state.refused_bytes, Ordering::Relaxed);
+    /// Decides what the session needs while requests are queued.
+    pub fn liveness(&self, state: &mut State, session_timeout: Duration, now: Instant) -> Liveness {
+        let reception = if self.is_full() {
+            Reception::Paused
+        } else if state.queued_close().is_some() {
+            Reception::Closing
+        } else {
+            Reception::Reading
+        };
+        state.keep_alive.check(reception, session_timeout, now)
     }
 
-    /// When a request may go on, by all the meters that it counts for. What goes on is charged.
+    /// Decides when the oldest request may proceed, and charges it if that is soon enough.
     pub fn turn(
         &self,
         state: &mut State,
@@ -151,10 +157,17 @@ impl Client {
         watches: impl FnOnce() -> usize,
         now: Instant,
     ) -> Turn {
-        if std::mem::take(&mut state.charged) {
-            return Turn::Now;
+        if asked.watches
+            && let Some(most) = state.meters.iter().filter_map(|m| m.rule.limit.figures.watches).min()
+            && watches() as u64 >= most
+        {
+            for meter in state.meters.iter().filter(|m| m.rule.limit.figures.watches == Some(most)) {
+                meter.rule.met(&meter.who, "a session has as many watches as it may", true, now);
+            }
+            return *state.decision.insert(Turn::Refused);
         }
-        let cost = Cost { bytes: asked.cost.bytes + self.answered.swap(0, Ordering::Relaxed), ..asked.cost };
+        let answered = self.answered.load(Ordering::Relaxed);
+        let cost = Cost { bytes: asked.cost.bytes + answered, ..asked.cost };
         let mut charges: Vec<(&Arc<Meter>, Cost)> = state.meters.iter().map(|meter| (meter, cost)).collect();
         if let Some(rules) = &state.rules
             && !state.identities.as_ref().is_some_and(|identities| is_super(identities))
@@ -163,50 +176,51 @@ impl Client {
                 charges.extend(rules.of_path(path).map(|meter| (meter, *cost)));
             }
         }
-        if asked.watches
-            && let Some(most) = state.meters.iter().filter_map(|m| m.rule.limit.figures.watches).min()
-            && watches() as u64 >= most
-        {
-            for meter in state.meters.iter().filter(|m| m.rule.limit.figures.watches == Some(most)) {
-                meter.rule.met(&meter.who, "a session has as many watches as it may", true, now);
-            }
-            return Turn::Refused;
-        }
         let longest =
             charges.iter().map(|(meter, cost)| (meter.wait(cost, now), *meter)).max_by_key(|(wait, _)| *wait);
-        let Some((wait, meter)) = longest.filter(|(wait, _)| !wait.is_zero()) else {
-            charges.iter().for_each(|(meter, cost)| meter.charge(cost, now));
-            return Turn::Now;
-        };
-        let refused = wait > Duration::from_millis(LONGEST_DELAY_MS) || state.delayed_bytes >= DELAYED_BYTES;
-        let what = if refused { "requests are refused" } else { "requests have to wait" };
-        meter.rule.met(&meter.who, what, refused, now);
-        if refused {
-            return Turn::Refused;
+        let mut turn = Turn::Now;
+        if let Some((wait, meter)) = longest.filter(|(wait, _)| !wait.is_zero()) {
+            state.bottleneck = Some(Arc::clone(meter));
+            let horizon = Duration::from_millis(RESERVED_AHEAD_MS);
+            if wait > horizon {
+                return Turn::NotBefore(next_release(now + (wait - horizon).min(horizon)));
+            }
+            turn = Turn::NotBefore(next_release(now + wait));
         }
         charges.iter().for_each(|(meter, cost)| meter.charge(cost, now));
-        Turn::At(Instant::from_millis(((now + wait).millis() + 1).next_multiple_of(RELEASED_EVERY_MS)))
+        self.answered.fetch_sub(answered, Ordering::Relaxed);
+        *state.decision.insert(turn)
     }
 }
 
-impl State {
-    fn bytes_like(&mut self, waiting: &Waiting) -> &mut usize {
-        if waiting.refused { &mut self.refused_bytes } else { &mut self.delayed_bytes }
-    }
+/// The first time after `earliest` at which queued requests are released.
+pub fn next_release(earliest: Instant) -> Instant {
+    Instant::from_millis((earliest.millis() + 1).next_multiple_of(RELEASED_EVERY_MS))
+}
 
-    /// Does a request wait?
+impl State {
+    /// Whether any request is queued.
     pub fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// When the first one is due.
-    pub fn next(&self) -> Option<Instant> {
-        self.waiting.front().map(|first| first.from)
+    /// The request to close the session, if it is queued. Clients send nothing after it.
+    pub fn queued_close(&self) -> Option<&[u8]> {
+        self.waiting.back().map(|body| &**body).filter(|body| operation(body) == Some(OpCode::CloseSession))
     }
 
-    /// The request in front was charged, but could not go on: it comes again.
-    pub fn comes_again(&mut self) {
-        self.charged = true;
+    /// The turn of the oldest request, if [`Client::turn`] has already charged or refused it.
+    pub fn decided_turn(&self, now: Instant) -> Option<Turn> {
+        self.decision.map(|turn| match turn {
+            Turn::NotBefore(at) if at <= now => Turn::Now,
+            turn => turn,
+        })
+    }
+
+    /// The oldest request has been passed to the node.
+    pub fn passed_on(&mut self, now: Instant) {
+        self.decision = None;
+        self.keep_alive.replied(now);
     }
 
     /// Finds the meters of who the client is by now. The one by which it is one connection too many, if there is one,

@@ -1,7 +1,7 @@
 //! The thread that serves connections while they are over a limit.
 //!
-//! Refused requests still have to be read and answered. On a thread of connections that work would stand in front of
-//! the requests of others.
+//! Requests over a limit still have to be read and queued. On a regular connection thread that work would delay the
+//! requests of other clients.
 //!
 //! # Invariants
 //!

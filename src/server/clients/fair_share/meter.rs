@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use crate::config::fair_share::Limit;
-use crate::limits::{BURST_MS, LIMIT_NAMED_EVERY_MS, LONGEST_DELAY_MS};
+use crate::limits::{BURST_MS, LIMIT_NAMED_EVERY_MS, RESERVED_AHEAD_MS};
 use crate::types::{Instant, OnceEvery};
 
 /// What a request costs.
@@ -109,8 +109,8 @@ impl Meter {
         used.reads.add(cost.reads, figures.reads, now);
         used.writes.add(cost.writes, figures.writes, now);
         used.bytes.add(cost.bytes, figures.bytes, now);
-        // One answer may be longer than a second's worth: the next request waits for it, and is not refused.
-        let latest = now + Duration::from_millis(LONGEST_DELAY_MS);
+        // The size of a reply is not known in advance. One large reply must not block the subject for minutes.
+        let latest = now + Duration::from_millis(RESERVED_AHEAD_MS);
         used.bytes.0 = used.bytes.0.min(latest);
     }
 }
@@ -148,11 +148,11 @@ mod tests {
     }
 
     #[test]
-    fn a_long_answer_delays_and_never_refuses() {
+    fn a_large_reply_delays_the_next_request_by_a_second_at_most() {
         let meter = meter(Figures { bytes: Some(1000), ..Figures::default() });
         let now = Instant::from_millis(60_000);
         meter.charge(&Cost { bytes: 1_000_000, ..Cost::default() }, now);
         let wait = meter.wait(&Cost { bytes: 1, ..Cost::default() }, now);
-        assert_eq!(wait, Duration::from_millis(LONGEST_DELAY_MS));
+        assert_eq!(wait, Duration::from_millis(RESERVED_AHEAD_MS));
     }
 }

@@ -1,28 +1,30 @@
 //! Fair shares: no client takes the server from the others (`limit.<name>.*`).
 //!
-//! A request that is over a limit waits for its turn; one that would wait too long is refused in its place.
+//! A request that exceeds a rate waits in a queue of its connection. A rate never causes an error.
 //!
 //! | module | |
 //! |---|---|
 //! | [`rules`] | the limits in force, and who falls under which |
 //! | [`meter`] | what one subject of a limit has used |
 //! | [`client`] | a connection and its requests that wait |
+//! | [`keep_alive`] | the session of a connection whose requests wait |
 //! | [`executor`] | the thread of connections that are over a limit |
 //! | [`request`] | what a request asks of the server |
 //!
 //! # Invariants
 //!
 //! * Where no limit is set, a request costs one look at a flag.
-//! * Only requests of whoever is over a limit wait. Pings, SASL logins and the end of a session pass them, unless so
-//!   much waits that the connection is not read.
+//! * Only the requests of a client that is over a limit wait. Pings and SASL requests skip the queue.
 
 pub mod client;
 pub mod executor;
+pub mod keep_alive;
 pub mod meter;
 pub mod request;
 pub mod rules;
 
 use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -39,13 +41,23 @@ use rules::Rules;
 /// Parts of the table of connections, so that threads seldom meet.
 const PARTS: usize = 64;
 
+/// The position of a connection in the schedule.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Due {
+    at: Instant,
+    /// Shuffles connections that are due together. The first of them gets most of a rate that they share, so a fixed
+    /// order would always favour the same connection.
+    rank: u64,
+    conn: ConnId,
+}
+
 /// Limits, and the connections that they are held against.
 pub struct FairShare {
     is_on: AtomicBool,
     rules: RwLock<Arc<Rules>>,
     clients: [Mutex<HashMap<ConnId, Arc<Client>>>; PARTS],
     /// Connections with requests that wait, by when the first one is due.
-    due: Mutex<BTreeMap<(Instant, ConnId), Arc<Conn>>>,
+    due: Mutex<BTreeMap<Due, Arc<Conn>>>,
     /// Something is due earlier than before.
     earlier: Notify,
     /// Started when the first request has to wait.
@@ -101,23 +113,25 @@ impl FairShare {
         self.part(conn).lock().get(&conn).cloned()
     }
 
-    /// A connection is gone, and what waits of it.
-    pub fn forget(&self, conn: ConnId) {
-        self.part(conn).lock().remove(&conn);
+    /// Removes a connection that has ended, and returns it.
+    pub fn forget(&self, conn: ConnId) -> Option<Arc<Client>> {
+        self.part(conn).lock().remove(&conn)
     }
 
     /// Somebody has to look after the requests of a connection then.
     pub fn schedule(&self, at: Instant, conn: &Arc<Conn>) {
+        let rank = BuildHasherDefault::<DefaultHasher>::default().hash_one((at, conn.id));
+        let key = Due { at, rank, conn: conn.id };
         let mut due = self.due.lock();
-        due.insert((at, conn.id), Arc::clone(conn));
-        if due.first_key_value().is_some_and(|(first, _)| *first == (at, conn.id)) {
+        due.insert(key, Arc::clone(conn));
+        if due.first_key_value().is_some_and(|(first, _)| *first == key) {
             self.earlier.notify_one();
         }
     }
 
     /// When to look again.
     pub fn next_due(&self) -> Option<Instant> {
-        self.due.lock().first_key_value().map(|((at, _), _)| *at)
+        self.due.lock().first_key_value().map(|(first, _)| first.at)
     }
 
     /// Returns when something is due earlier than [`FairShare::next_due`] said.
@@ -128,7 +142,7 @@ impl FairShare {
     /// The next connection with requests that are due.
     pub fn take_due(&self, now: Instant) -> Option<Arc<Conn>> {
         let mut due = self.due.lock();
-        let first = due.first_entry().filter(|first| first.key().0 <= now)?;
+        let first = due.first_entry().filter(|first| first.key().at <= now)?;
         Some(first.remove())
     }
 }

@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * What cannot be read costs one read: the node refuses it.
-//! * A request never waits if it keeps a session alive or ends it, logs somebody in, or brings back the watches of a
+//! * A request costs nothing if it keeps a session alive or ends it, logs somebody in, or brings back the watches of a
 //!   client that was connected to another server.
 
 use super::meter::Cost;
@@ -53,22 +53,6 @@ pub fn asked(body: &[u8], with_paths: bool) -> Asked {
     }
 }
 
-/// What the refusal of a frame needs: its header for the reply, and for the audit log all but the data.
-pub fn without_data(body: &[u8]) -> Vec<u8> {
-    let Some((header, record)) = RequestHeader::split(body) else { return body.to_vec() };
-    let mut short = body[..body.len() - record.len()].to_vec();
-    match OpCode::from_number(header.op).and_then(|op| Request::of_record(op, record)) {
-        Some(Request::Multi(_) | Request::MultiRead(_)) | None => {}
-        Some(mut request) => {
-            if let Request::Create { data, .. } | Request::SetData { data, .. } = &mut request {
-                *data = None;
-            }
-            request.encode_record(&mut short);
-        }
-    }
-    short
-}
-
 /// Each part of a multi counts as if it had come alone.
 fn of_multi(op: OpCode, record: &[u8], bytes: u64, with_paths: bool) -> Asked {
     let parts = match Request::of_record(op, record) {
@@ -114,12 +98,6 @@ mod tests {
         assert_eq!(of(OpCode::Sync, &Request::Sync { path: "/a".into() }), (1, 0, a(), false));
         assert!(is_free(operation(&frame(OpCode::Ping, &Request::Ping))));
         assert!(!is_free(operation(&frame(OpCode::SetData, &set))));
-    }
-
-    #[test]
-    fn a_refused_request_keeps_all_but_its_data() {
-        let set = |data| frame(OpCode::SetData, &Request::SetData { path: "/a".into(), data, version: 1 });
-        assert_eq!(without_data(&set(Some(&[1; 5000]))), set(None));
     }
 
     #[test]

@@ -128,6 +128,20 @@ impl Front {
         }
     }
 
+    /// Whether the next request of a connection has to wait, for a reason other than a limit of its own.
+    #[inline]
+    pub(super) fn must_hold(&self, conn: &Conn) -> bool {
+        match conn.phase() {
+            Phase::Connecting | Phase::Closed => true,
+            Phase::Fresh => false,
+            Phase::Established if conn.is_logging_in() || conn.awaits_long_answer() => true,
+            Phase::Established => {
+                let limit = || self.outstanding_limit.load(Relaxed);
+                conn.in_flight() > 0 && self.serving().is_some_and(|s| s.shared.is_full(limit()))
+            }
+        }
+    }
+
     /// A frame; on a member of an ensemble one of many reads is timed.
     #[inline]
     fn accept_timed(&self, shared: &Arc<Shared>, conn: &Arc<Conn>, body: &[u8], now: Now) -> Accepted {
@@ -252,16 +266,8 @@ impl Service for Front {
 
     #[inline]
     fn flow(&self, conn: &Conn) -> Flow {
-        let hold = match conn.phase() {
-            Phase::Connecting | Phase::Closed => true,
-            Phase::Fresh => false,
-            Phase::Established if conn.is_logging_in() || conn.awaits_long_answer() => true,
-            Phase::Established => {
-                let limit = || self.outstanding_limit.load(Relaxed);
-                conn.in_flight() > 0 && self.serving().is_some_and(|s| s.shared.is_full(limit()))
-                    || self.fair_share.is_on() && self.fair_share.known(conn.id).is_some_and(|c| c.is_full())
-            }
-        };
+        let hold = self.must_hold(conn)
+            || self.fair_share.is_on() && self.fair_share.known(conn.id).is_some_and(|c| c.is_full());
         if hold { Flow::Hold } else { Flow::Read }
     }
 
@@ -277,6 +283,15 @@ impl Service for Front {
 
     fn outgoing_len(&self, conn: &Conn) -> usize {
         conn.outgoing_len()
+    }
+
+    #[inline]
+    fn note_unsent(&self, conn: &Conn, bytes: usize) {
+        if self.fair_share.is_on()
+            && let Some(client) = self.fair_share.known(conn.id)
+        {
+            client.set_unsent(bytes);
+        }
     }
 
     fn lend(&self, conn: &Conn, buffer: &mut Vec<u8>) {
@@ -310,7 +325,10 @@ impl Service for Front {
     }
 
     fn is_busy(&self, conn: &Conn) -> bool {
-        conn.in_flight() > 0 || conn.phase() == Phase::Connecting || conn.is_logging_in()
+        conn.in_flight() > 0
+            || conn.phase() == Phase::Connecting
+            || conn.is_logging_in()
+            || self.is_over_limit(conn)
     }
 
     fn refuses(&self, conn: &Conn, length: usize) -> Option<CloseReason> {
@@ -325,7 +343,7 @@ impl Service for Front {
     }
 
     fn closed(&self, conn: &Arc<Conn>, _why: &CloseReason) {
-        self.fair_share.forget(conn.id);
+        self.drop_queue(conn);
         if let Some(logins) = &self.logins {
             logins.gone(conn);
         }

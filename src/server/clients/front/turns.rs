@@ -1,4 +1,4 @@
-//! Requests where limits are set: each goes on at once, waits for its turn, or is refused in its place.
+//! Requests where limits are set: each proceeds at once or waits for its turn. Only watches can be refused.
 //!
 //! # Invariants
 //!
@@ -13,25 +13,35 @@ use tokio::task::JoinSet;
 use tracing::warn;
 
 use super::Front;
-use crate::limits::RELEASED_AT_ONCE;
+use crate::limits::{BUSY_RETRY_MS, OUTGOING_HIGH_WATER, RELEASED_AT_ONCE};
 use crate::net::{CloseReason, Service as _, Verdict};
 use crate::os::clock;
-use crate::proto::OpCode;
+use crate::proto::{OpCode, xid};
 use crate::replica::{Accepted, Conn, accept, turn_away};
-use crate::server::clients::fair_share::client::{Client, State, Turn};
+use crate::server::clients::fair_share::client::{Client, State, Turn, next_release};
 use crate::server::clients::fair_share::executor::OverLimitExecutor;
+use crate::server::clients::fair_share::keep_alive::{KeepAlive, Liveness};
 use crate::server::clients::fair_share::request;
 use crate::server::runtime::CoreMessage;
-use crate::types::Now;
+use crate::types::{Instant, Now};
 
 /// Longest time without a look at what is due.
 const IDLE: Duration = Duration::from_secs(3600);
+
+/// Why the oldest request of a queue was not passed on.
+enum Blocked {
+    /// It can be tried again at this time.
+    Until(Instant),
+    /// The connection has to be closed.
+    Closed,
+}
 
 impl Front {
     /// Is there room for one more connection of this client? Asked before it gets a session.
     pub(super) fn may_connect(&self, conn: &Arc<Conn>, now: Now) -> bool {
         let client = self.fair_share.client(conn.id);
         let mut state = client.lock();
+        state.keep_alive.replied(now.mono);
         self.counts(&mut state, conn, now, true)
     }
 
@@ -55,59 +65,72 @@ impl Front {
         now: Now,
         batch: &mut Vec<CoreMessage>,
     ) -> Verdict {
-        let op = request::operation(body);
-        if matches!(op, Some(OpCode::Ping | OpCode::Sasl)) {
-            return self.hand_on(conn, body, now, batch);
-        }
         let client = self.fair_share.client(conn.id);
         let mut state = client.lock();
-        if op == Some(OpCode::CloseSession) {
-            self.refuse_waiting(&client, &mut state, conn, now, batch);
+        state.keep_alive.heard(now.mono);
+        if matches!(request::operation(body), Some(OpCode::Ping | OpCode::Sasl)) {
+            state.keep_alive.replied(now.mono);
+            drop(state);
             return self.hand_on(conn, body, now, batch);
         }
-        if !self.counts(&mut state, conn, now, false) {
-            turn_away(conn);
-            return Verdict::Close(CloseReason::Ended("more connections than its limit allows"));
-        }
-        let turn =
-            if request::is_free(op) { Turn::Now } else { self.turn(&client, &mut state, conn, body, now) };
-        if turn == Turn::Now && !state.has_waiting() {
-            let verdict = self.hand_on(conn, body, now, batch);
-            if matches!(verdict, Verdict::Later) {
-                state.comes_again();
+        if !state.has_waiting() {
+            match self.turn(&client, &mut state, conn, body, now) {
+                Err(why) => return Verdict::Close(why),
+                Ok(Turn::Now) => return self.pass_on(&mut state, conn, body, now, batch),
+                Ok(Turn::NotBefore(_) | Turn::Refused) => {}
             }
-            return verdict;
         }
         self.submit(std::mem::take(batch));
         conn.touch(now.mono);
-        let first = client.push(&mut state, turn, body, now.mono);
+        client.push(&mut state, body, now.mono);
         if !std::mem::replace(&mut state.is_scheduled, true) {
-            self.fair_share.schedule(first, conn);
+            self.fair_share.schedule(now.mono, conn);
         }
         Verdict::Taken
     }
 
-    fn turn(&self, client: &Client, state: &mut State, conn: &Conn, body: &[u8], now: Now) -> Turn {
-        let asked = request::asked(body, self.fair_share.rules().has_paths());
-        let watches = || self.shared().map_or(0, |shared| shared.with_watches(|w| w.count_of(conn.id)));
-        client.turn(state, &asked, watches, now.mono)
-    }
-
-    /// What waits is refused, so that the end of the session does not wait behind it.
-    fn refuse_waiting(
+    /// Decides when the oldest request of a connection may proceed, under the limits that apply to it now.
+    fn turn(
         &self,
         client: &Client,
         state: &mut State,
         conn: &Arc<Conn>,
+        body: &[u8],
         now: Now,
-        batch: &mut Vec<CoreMessage>,
-    ) {
-        while let Some(waiting) = client.pop(state, None) {
-            self.refuse(conn, &waiting.body, now, batch);
+    ) -> Result<Turn, CloseReason> {
+        if let Some(turn) = state.decided_turn(now.mono) {
+            return Ok(turn);
         }
+        let op = request::operation(body);
+        if op != Some(OpCode::CloseSession) && !self.counts(state, conn, now, false) {
+            turn_away(conn);
+            return Err(CloseReason::Ended("more connections than its limit allows"));
+        }
+        if request::is_free(op) {
+            return Ok(Turn::Now);
+        }
+        let asked = request::asked(body, self.fair_share.rules().has_paths());
+        let watches = || self.shared().map_or(0, |shared| shared.with_watches(|w| w.count_of(conn.id)));
+        Ok(client.turn(state, &asked, watches, now.mono))
     }
 
-    /// Answers a request with THROTTLEDOP, in its place.
+    /// Passes on a request whose turn has come.
+    fn pass_on(
+        &self,
+        state: &mut State,
+        conn: &Arc<Conn>,
+        body: &[u8],
+        now: Now,
+        batch: &mut Vec<CoreMessage>,
+    ) -> Verdict {
+        let verdict = self.hand_on(conn, body, now, batch);
+        if !matches!(verdict, Verdict::Later) {
+            state.passed_on(now.mono);
+        }
+        verdict
+    }
+
+    /// Has the node refuse a request for a watch, so that the error keeps its position among the replies.
     fn refuse(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
         let Some(serving) = self.serving() else { return };
         match accept(&serving.shared, conn, body, now.mono, now, true) {
@@ -115,6 +138,19 @@ impl Front {
             Accepted::Answered | Accepted::Sasl { .. } => {}
             Accepted::Close(_) | Accepted::Finish => conn.close_after_flush(),
         }
+    }
+
+    /// Drops the queue of a connection that has ended. If the client gave up waiting for the reply to its close
+    /// request, as the C client soon does, the session is still closed and its locks are released at once.
+    pub(super) fn drop_queue(&self, conn: &Arc<Conn>) {
+        let Some(client) = self.fair_share.forget(conn.id) else { return };
+        let mut state = client.lock();
+        if let Some(close) = state.queued_close() {
+            let mut batch = Vec::new();
+            self.hand_on(conn, close, clock::now(), &mut batch);
+            self.submit(batch);
+        }
+        client.forget_waiting(&mut state);
     }
 
     /// Hands on requests whose turn has come, for as long as the server runs.
@@ -151,36 +187,91 @@ impl Front {
         }
     }
 
-    /// Hands on the requests of a connection that are due, a portion of them.
+    /// Passes on a batch of a connection's queued requests, keeps its session alive, and schedules the next visit.
     fn release(&self, conn: &Arc<Conn>) {
         let Some(client) = self.fair_share.known(conn.id) else { return };
-        let (now, mut batch) = (clock::now(), Vec::new());
+        let Some(timeout) = self.session_timeout(conn) else { return };
+        let now = clock::now();
+        let mut batch = Vec::new();
         let mut state = client.lock();
-        for _ in 0..RELEASED_AT_ONCE {
-            let Some(waiting) = client.pop(&mut state, Some(now.mono)) else { break };
-            if waiting.refused {
-                self.refuse(conn, &waiting.body, now, &mut batch);
-                continue;
+        let next = match self.release_batch(&client, &mut state, conn, timeout, now, &mut batch) {
+            Ok(()) => now.mono,
+            Err(Blocked::Until(at)) => at.min(now.mono + KeepAlive::interval(timeout)),
+            Err(Blocked::Closed) => {
+                client.forget_waiting(&mut state);
+                conn.close_after_flush();
+                now.mono
             }
-            match self.hand_on(conn, &waiting.body, now, &mut batch) {
-                Verdict::Taken => {}
-                Verdict::Later => {
-                    client.put_back(&mut state, waiting);
-                    break;
-                }
-                Verdict::Close(_) => {
-                    client.forget_waiting(&mut state);
-                    conn.close_after_flush();
-                }
-            }
-        }
+        };
         self.submit(batch);
-        let next = state.next();
-        state.is_scheduled = next.is_some();
-        drop(state);
-        if let Some(at) = next {
-            self.fair_share.schedule(at, conn);
+        state.is_scheduled = state.has_waiting();
+        if state.is_scheduled {
+            self.fair_share.schedule(next, conn);
         }
-        conn.wake(); // its answers leave, and it may read on
+        drop(state);
+        conn.wake(); // to send its replies, and to resume reading
+    }
+
+    fn release_batch(
+        &self,
+        client: &Client,
+        state: &mut State,
+        conn: &Arc<Conn>,
+        session_timeout: Duration,
+        now: Now,
+        batch: &mut Vec<CoreMessage>,
+    ) -> Result<(), Blocked> {
+        // This comes first so that a client that does not read its replies is not kept alive.
+        self.check_backpressure(client, conn, now)?;
+        match client.liveness(state, session_timeout, now.mono) {
+            Liveness::Alive => {}
+            Liveness::NeedsPing => {
+                let ping = [xid::PING.to_be_bytes(), OpCode::Ping.number().to_be_bytes()];
+                if let Verdict::Close(_) = self.hand_on(conn, ping.as_flattened(), now, batch) {
+                    return Err(Blocked::Closed);
+                }
+            }
+            Liveness::Silent => return Err(Blocked::Until(next_release(now.mono))),
+        }
+        for _ in 0..RELEASED_AT_ONCE {
+            let process =
+                |state: &mut State, body: &[u8]| self.release_one(client, state, conn, body, now, batch);
+            let Some(outcome) = client.process_oldest(state, process) else { break };
+            outcome?;
+            self.check_backpressure(client, conn, now)?;
+        }
+        Ok(())
+    }
+
+    fn release_one(
+        &self,
+        client: &Client,
+        state: &mut State,
+        conn: &Arc<Conn>,
+        body: &[u8],
+        now: Now,
+        batch: &mut Vec<CoreMessage>,
+    ) -> Result<(), Blocked> {
+        match self.turn(client, state, conn, body, now).map_err(|_| Blocked::Closed)? {
+            Turn::NotBefore(at) => Err(Blocked::Until(at)),
+            Turn::Refused => {
+                self.refuse(conn, body, now, batch);
+                state.passed_on(now.mono);
+                Ok(())
+            }
+            Turn::Now => match self.pass_on(state, conn, body, now, batch) {
+                Verdict::Taken => Ok(()),
+                Verdict::Later => Err(Blocked::Until(now.mono)),
+                Verdict::Close(_) => Err(Blocked::Closed),
+            },
+        }
+    }
+
+    /// Queued requests are held back under the same conditions as requests that are still in the socket.
+    fn check_backpressure(&self, client: &Client, conn: &Conn, now: Now) -> Result<(), Blocked> {
+        if self.must_hold(conn) || client.unsent() + conn.outgoing_len() >= OUTGOING_HIGH_WATER {
+            return Err(Blocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
+        }
+        Ok(())
     }
 }
