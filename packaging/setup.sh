@@ -235,7 +235,9 @@ X
 
 kazoo() {
     local req=tests/clients/kazoo/requirements.txt
-    cmp -s "$req" "$CACHE/venv/.complete" && [ -d "$CACHE/kazoo-$KAZOO/kazoo/tests" ] && return 0
+    local old=kazoo==2.8.0   # for the tests of limits: it knows none of the newer error codes
+    cmp -s "$req" "$CACHE/venv/.complete" && grep -qsxF $old "$CACHE/old-kazoo/.complete" &&
+        [ -d "$CACHE/kazoo-$KAZOO/kazoo/tests" ] && return 0
     python3 -c 'import ensurepip, venv' 2> /dev/null || { not_had kazoo "no python3 with venv on this machine"; return 0; }
     [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had kazoo "offline"; return 0; }
     say "fetching kazoo $KAZOO and its tests"
@@ -243,9 +245,11 @@ kazoo() {
     tmp=$(mktemp -d "$CACHE/.kazoo.XXXXXX") || return 1
     if { rm -rf "$CACHE/venv" && python3 -m venv "$CACHE/venv" &&
          "$CACHE/venv/bin/pip" install -q --disable-pip-version-check -r "$req" &&
+         rm -rf "$CACHE/old-kazoo" &&
+         "$CACHE/venv/bin/pip" install -q --disable-pip-version-check --target "$CACHE/old-kazoo" $old &&
          "$CACHE/venv/bin/pip" download -q --disable-pip-version-check --no-deps --no-binary :all: -d "$tmp" "kazoo==$KAZOO" &&
          rm -rf "$CACHE/kazoo-$KAZOO" && tar xzf "$tmp"/*.tar.gz -C "$CACHE"; } < /dev/null > "$CACHE/kazoo.log" 2>&1
-    then cp "$req" "$CACHE/venv/.complete"
+    then cp "$req" "$CACHE/venv/.complete" && echo $old > "$CACHE/old-kazoo/.complete"
     else not_had kazoo "pip could not fetch it, see $CACHE/kazoo.log"
     fi
     rm -rf "$tmp"

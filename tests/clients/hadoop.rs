@@ -15,6 +15,7 @@ mod actor;
 mod field;
 mod hbase;
 mod kafka;
+mod limits;
 mod rm;
 mod shells;
 mod zkfc;

@@ -11,6 +11,7 @@ mod control;
 mod curator;
 mod hadoop;
 mod kazoo;
+mod limits;
 mod outcomes;
 mod sasl;
 mod transcript;

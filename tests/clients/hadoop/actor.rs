@@ -62,7 +62,9 @@ impl Actor {
                 panic!("{} did not say {wanted:?}, but {:?}\n{}", self.name, self.heard, self.log_end());
             };
             let rest = line.strip_prefix(wanted).map(|rest| rest.trim().to_owned());
-            if let Some(why) = line.strip_prefix("fatal ").or(line.strip_prefix("failed ")) {
+            if rest.is_none()
+                && let Some(why) = line.strip_prefix("fatal ").or(line.strip_prefix("failed "))
+            {
                 panic!("{} failed: {why}\n{}", self.name, self.log_end());
             }
             self.heard.push(line);

@@ -69,7 +69,7 @@ impl Tools {
     }
 
     /// The class path of Hadoop's and HBase's programs.
-    fn classpath(&self) -> String {
+    pub fn classpath(&self) -> String {
         format!("{}:{}:{}", self.classes.path().display(), cache::java_conf().display(), self.jars)
     }
 }
