@@ -213,3 +213,16 @@ fn status_tells_the_mode_or_that_nothing_runs() {
     assert_eq!(stopped.out, format!("{found}Error contacting service. It is probably not running.\n"));
     assert_eq!(stopped.code, Some(1));
 }
+
+#[test]
+fn each_answer_to_a_piped_command_has_a_line_of_its_own() {
+    let server = ox::start(&Spec::new()).expect("a server");
+    let script = "addauth digest bob:hunter2\ncreate /probe probe-data\nget /probe\nls /probe\n";
+    let ran = run(shell(&server.address(), &[]), script);
+    for answer in ["probe-data", "[]"] {
+        assert!(ran.out.lines().any(|line| line == answer), "{answer}: {}", ran.out);
+    }
+    assert!(!ran.out.contains("hunter2"), "{}", ran.out);
+    let json = run(shell(&server.address(), &["--json"]), "ls /probe\n");
+    assert!(json.out.lines().all(|line| line.starts_with('{')), "{}", json.out);
+}

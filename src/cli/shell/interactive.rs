@@ -29,9 +29,10 @@ pub fn run(shell: &mut Shell) {
     plain(shell);
 }
 
-/// Prompts are printed although nobody may see them, as zkCli.sh does.
+/// Reads lines without an editor. Prompts are printed even into a pipe, as zkCli.sh does.
 fn plain(shell: &mut Shell) {
     let stdin = std::io::stdin();
+    let echoed = stdin.is_terminal() && std::io::stdout().is_terminal();
     let mut line = String::new();
     loop {
         if !shell.voice.json {
@@ -42,6 +43,11 @@ fn plain(shell: &mut Shell) {
         match stdin.lock().read_line(&mut line) {
             Ok(n) if n > 0 => {}
             _ => break,
+        }
+        // Scripts expect each answer on a line of its own, so the prompt's line has to end even if no terminal
+        // echoes the input. The command is not repeated, because it may contain a password.
+        if !shell.voice.json && !echoed {
+            println!();
         }
         if shell.line(line.trim_end_matches(['\n', '\r'])) == Next::Quit {
             return;
