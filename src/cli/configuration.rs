@@ -65,6 +65,10 @@ impl Files for OnDisk {
         file.take(most).read_to_end(&mut bytes).map_err(|e| e.to_string())?;
         Ok(Some(bytes))
     }
+
+    fn is_directory(&self, path: &Path) -> bool {
+        path.is_dir()
+    }
 }
 
 #[cfg(test)]

@@ -129,6 +129,8 @@ written below and, unless it is marked \"zoo.cfg only\", also as `-Dzookeeper.<k
 line, in `JVMFLAGS` or `SERVER_JVMFLAGS`, or in `java.env` beside zoo.cfg; an irregular property name is given
 in brackets. The command line beats the environment, the environment beats `java.env`, and that beats zoo.cfg.
 `zkServer.sh` runs `java.env` as a script, so there an assignment replaces the variable of the environment.
+`zookeeper-env.sh` and Debian's `environment` are read like `java.env`, and before it. In `environment`, and in
+`/etc/default/zookeeper` if zoo.cfg is in `/etc/zookeeper/conf`, `JAVA_OPTS` counts as well.
 Properties without a key of their own (`-Djute.maxbuffer` and the like) may stand in zoo.cfg, too, without the `-D`.
 
 Where ZooKeeper starts with a value that its key does not have (`skipACL=true`, `preAllocSize=64M`, an empty

@@ -40,6 +40,8 @@ pub struct Loaded {
     pub keys: Vec<KeyReport>,
     /// JVM flags that mean nothing here.
     pub ignored_flags: Vec<IgnoredFlag>,
+    /// The level in `ZOO_LOG4J_PROP`, if that is set.
+    pub log_level: Option<String>,
     /// The JAAS file, if one is named and readable.
     pub jaas: Option<Arc<Jaas>>,
     /// Data directory and log directory, whatever else is wrong.
@@ -66,6 +68,7 @@ pub fn load(request: &Request, files: &dyn Files) -> Loaded {
         }
     }
     loader.out.ignored_flags = std::mem::take(&mut collected.ignored);
+    loader.out.log_level = collected.log_level.take();
     loader.take_all(&collected.raws);
     let mut settings = Settings::read(&loader.given);
     settings.properties = std::mem::take(&mut loader.unknown);

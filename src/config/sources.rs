@@ -1,14 +1,14 @@
 //! Where settings come from, and which of them wins.
 //!
-//! From weakest to strongest: zoo.cfg, `java.env` beside it (and `zookeeper-env.sh`),
-//! `SERVER_JVMFLAGS` and `JVMFLAGS` of the environment, the command line. Of equals the
-//! later wins, as in Java.
+//! From weakest to strongest: zoo.cfg, the shell files beside it (Debian's `environment`,
+//! `zookeeper-env.sh`, `java.env`), `SERVER_JVMFLAGS` and `JVMFLAGS` of the environment, the
+//! command line. Of equals the later wins, as in Java.
 //!
 //! # Invariants
 //!
 //! * Files are read by the caller's [`Files`]; nothing here touches the world.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -31,6 +31,11 @@ pub trait Files {
     ///
     /// The system's words for why it cannot be read.
     fn read(&self, path: &Path, limit: usize) -> Result<Option<Vec<u8>>, String>;
+
+    /// Whether `path` is a directory.
+    fn is_directory(&self, _path: &Path) -> bool {
+        false
+    }
 }
 
 /// What the server is started from.
@@ -137,6 +142,11 @@ pub struct Collected {
     pub ignored: Vec<IgnoredFlag>,
     /// Where systemd has put credentials for this process.
     pub credentials: Option<String>,
+    /// The level in `ZOO_LOG4J_PROP`.
+    pub log_level: Option<String>,
+    /// Monitoring options that already have a warning. `zkServer.sh` exports what the shell files assign, so
+    /// the same option is often seen twice.
+    reported: BTreeSet<String>,
 }
 
 /// Source name of command line arguments in findings.
@@ -145,10 +155,24 @@ pub const COMMAND_LINE: &str = "command line";
 const ENVIRONMENT_FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const AUTOCREATE_DISABLE: &str = "ZOO_DATADIR_AUTOCREATE_DISABLE";
 /// In the order in which Java's start script puts them on its command line.
-const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
+pub const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
+/// Debian's service passes `JAVA_OPTS` to the server, and its `zkServer.sh` the other two.
+const DEBIAN_FLAG_VARIABLES: [&str; 3] = ["JAVA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"];
+const DEBIAN_CONFIG_DIRECTORY: &str = "/etc/zookeeper/conf";
+/// Debian's init script reads this file after `environment`.
+const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
+/// Every JVM on the host reads these, so their properties are not meant for this server in particular.
+const JVM_VARIABLES: [&str; 3] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"];
+const JMX_PORT_PROPERTY: &str = "com.sun.management.jmxremote.port";
+const USE_PROMETHEUS: &str = "for metrics, set metricsProvider.className=\
+    org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider and metricsProvider.httpPort in zoo.cfg";
 
-/// A variable's value, and the line of its assignment in a file.
-struct Assigned(String, Option<usize>);
+/// A variable's value, and where it was assigned.
+#[derive(Clone)]
+struct Assigned(String, Place);
+
+/// The variables that one or more shell files assign.
+type Variables = BTreeMap<String, Assigned>;
 
 impl Collected {
     /// Collects from all sources; what cannot be read becomes a finding.
@@ -160,14 +184,24 @@ impl Collected {
                     all.add_entry(entry, &path.display().to_string());
                 }
                 let folder = path.parent().unwrap_or(Path::new(""));
+                let debian = read_debian_files(folder, request, files, findings);
+                all.add_variables(&|name| debian.get(name).cloned(), &DEBIAN_FLAG_VARIABLES, findings);
                 for name in ENVIRONMENT_FILES {
-                    all.add_environment_file(&folder.join(name), request, files, findings);
+                    let environment = |name: &str| request.environment.get(name).cloned();
+                    let assigned = read_shell_file(&folder.join(name), &environment, files, findings);
+                    all.add_variables(&|name| assigned.get(name).cloned(), &FLAG_VARIABLES, findings);
                 }
             }
             Invocation::Arguments(_) => {}
         }
-        let variable = |name: &str| Some(Assigned(request.environment.get(name)?.clone(), None));
-        all.add_variables(&variable, None);
+        let variable =
+            |name: &str| Some(Assigned(request.environment.get(name)?.clone(), Place::whole(name)));
+        all.add_variables(&variable, &FLAG_VARIABLES, findings);
+        for Assigned(text, place) in JVM_VARIABLES.into_iter().filter_map(variable) {
+            for flag in parse_flags(&text) {
+                all.check_monitoring(&flag, &place, findings);
+            }
+        }
         if let Invocation::Arguments(arguments) = &request.invocation {
             all.add_arguments(arguments, findings);
         }
@@ -217,68 +251,28 @@ impl Collected {
         }
     }
 
-    /// `java.env` or `zookeeper-env.sh`.
-    fn add_environment_file(
+    /// Takes the variables that carry settings. Those named in `with_flags` hold JVM flags.
+    fn add_variables(
         &mut self,
-        path: &Path,
-        request: &Request,
-        files: &dyn Files,
+        variable: &dyn Fn(&str) -> Option<Assigned>,
+        with_flags: &[&str],
         findings: &mut Findings,
     ) {
-        let source = path.display().to_string();
-        let bytes = match files.read(path, CONFIG_MAX_BYTES) {
-            Ok(Some(bytes)) => bytes,
-            Ok(None) => return,
-            Err(why) => {
-                let cure = "make it readable or move it away";
-                findings.error(&Place::whole(&source), "", why, cure);
-                return;
-            }
-        };
-        let environment = |name: &str| request.environment.get(name).cloned();
-        // A script that expands to more is as wrong as one that is longer.
-        let too_large = |_| BadProperties::TooLarge(CONFIG_MAX_BYTES + 1);
-        let mut returns = false;
-        let assignments = decode_text(&bytes).and_then(|text| {
-            returns = text.contains('\r');
-            let text = if returns { text.replace("\r\n", "\n").replace('\r', "\n") } else { text };
-            parse_assignments(&text, &environment).map_err(too_large)
-        });
-        if returns {
-            let what =
-                "its lines end with carriage returns, which a shell takes into the values; they are left out";
-            findings.warn(&Place::whole(&source), "", what, "save it with the line ends of Unix");
-        }
-        let assignments = match assignments {
-            Ok(assignments) => assignments,
-            Err(bad) => {
-                let (what, cure) = bad.explain();
-                findings.error(&Place::whole(&source), "", what, cure);
-                return;
-            }
-        };
-        for (line, why) in &assignments.skipped {
-            findings.warn(&Place::line(&source, *line), "", *why, "settings made there are not seen");
-        }
-        let variable = |name: &str| {
-            let (text, line) = assignments.vars.get(name)?;
-            Some(Assigned(text.clone(), Some(*line)))
-        };
-        self.add_variables(&variable, Some(&source));
-    }
-
-    /// Takes the variables that carry settings; `file` names where they are assigned,
-    /// `None` is the environment itself.
-    fn add_variables(&mut self, variable: &dyn Fn(&str) -> Option<Assigned>, file: Option<&str>) {
-        let place = |name: &str, line| Place { source: file.unwrap_or(name).to_owned(), line };
-        if let Some(Assigned(_, line)) = variable(AUTOCREATE_DISABLE).filter(|v| !v.0.is_empty()) {
+        let variable = |name: &str| variable(name).filter(|assigned| !assigned.0.is_empty());
+        if let Some(Assigned(_, place)) = variable(AUTOCREATE_DISABLE) {
             let name = Name::Property("zookeeper.datadir.autocreate".to_owned());
-            self.add(name, "false".to_owned(), place(AUTOCREATE_DISABLE, line));
+            self.add(name, "false".to_owned(), place);
         }
-        for name in FLAG_VARIABLES {
-            let Some(Assigned(text, line)) = variable(name) else { continue };
-            let place = place(name, line);
+        if let Some(Assigned(text, _)) = variable("ZOO_LOG4J_PROP") {
+            // The level comes first; the rest are log4j's appenders.
+            self.log_level = text.split(',').next().map(str::to_owned);
+        }
+        if let Some(Assigned(_, place)) = variable("JMXPORT") {
+            self.warn_of_lost_monitoring("JMXPORT", &place, findings);
+        }
+        for Assigned(text, place) in with_flags.iter().filter_map(|name| variable(name)) {
             for flag in parse_flags(&text) {
+                self.check_monitoring(&flag, &place, findings);
                 match flag {
                     Flag::Property { name, value } => {
                         self.add(Name::Property(name), value, place.clone());
@@ -290,6 +284,95 @@ impl Collected {
             }
         }
     }
+
+    /// Most JVM flags can be dropped silently. An agent or a JMX port usually feeds the site's monitoring.
+    fn check_monitoring(&mut self, flag: &Flag, place: &Place, findings: &mut Findings) {
+        match flag {
+            Flag::Ignored(text) if text.starts_with("-javaagent") => {
+                self.warn_of_lost_monitoring(text, place, findings);
+            }
+            Flag::Property { name, .. } if name == JMX_PORT_PROPERTY => {
+                self.warn_of_lost_monitoring(&format!("-D{name}"), place, findings);
+            }
+            _ => {}
+        }
+    }
+
+    fn warn_of_lost_monitoring(&mut self, option: &str, place: &Place, findings: &mut Findings) {
+        if self.reported.insert(option.to_owned()) {
+            let what =
+                format!("{option} is ignored because there is no JVM; monitoring that uses it gets no data");
+            findings.warn(place, "", what, USE_PROMETHEUS);
+        }
+    }
+}
+
+/// The variables of Debian's `environment` in `folder`, and of the defaults file that overrides it.
+fn read_debian_files(
+    folder: &Path,
+    request: &Request,
+    files: &dyn Files,
+    findings: &mut Findings,
+) -> Variables {
+    let path = folder.join("environment");
+    // The name is a common one: /etc/environment belongs to PAM, and a directory is not Debian's file either.
+    if folder == Path::new("/etc") || files.is_directory(&path) {
+        return Variables::new();
+    }
+    let environment = |name: &str| request.environment.get(name).cloned();
+    let mut variables = read_shell_file(&path, &environment, files, findings);
+    if !variables.is_empty() && folder == Path::new(DEBIAN_CONFIG_DIRECTORY) {
+        let so_far =
+            |name: &str| variables.get(name).map(|known| known.0.clone()).or_else(|| environment(name));
+        let defaults = read_shell_file(Path::new(DEBIAN_DEFAULTS), &so_far, files, findings);
+        variables.extend(defaults);
+    }
+    variables
+}
+
+/// The variables that an optional shell file assigns; faults become findings.
+fn read_shell_file(
+    path: &Path,
+    environment: &dyn Fn(&str) -> Option<String>,
+    files: &dyn Files,
+    findings: &mut Findings,
+) -> Variables {
+    let source = path.display().to_string();
+    let bytes = match files.read(path, CONFIG_MAX_BYTES) {
+        Ok(Some(bytes)) => bytes,
+        Ok(None) => return Variables::new(),
+        Err(why) => {
+            let cure = "make it readable or move it away";
+            findings.error(&Place::whole(&source), "", why, cure);
+            return Variables::new();
+        }
+    };
+    // A script that expands to more is as wrong as one that is longer.
+    let too_large = |_| BadProperties::TooLarge(CONFIG_MAX_BYTES + 1);
+    let mut returns = false;
+    let assignments = decode_text(&bytes).and_then(|text| {
+        returns = text.contains('\r');
+        let text = if returns { text.replace("\r\n", "\n").replace('\r', "\n") } else { text };
+        parse_assignments(&text, environment).map_err(too_large)
+    });
+    if returns {
+        let what =
+            "its lines end with carriage returns, which a shell takes into the values; they are left out";
+        findings.warn(&Place::whole(&source), "", what, "save it with the line ends of Unix");
+    }
+    let assignments = match assignments {
+        Ok(assignments) => assignments,
+        Err(bad) => {
+            let (what, cure) = bad.explain();
+            findings.error(&Place::whole(&source), "", what, cure);
+            return Variables::new();
+        }
+    };
+    for (line, why) in &assignments.skipped {
+        findings.warn(&Place::line(&source, *line), "", *why, "settings made there are not seen");
+    }
+    let located = |(name, (text, line))| (name, Assigned(text, Place::line(&source, line)));
+    assignments.vars.into_iter().map(located).collect()
 }
 
 /// Reads a properties file that has to be there; faults become findings.

@@ -109,10 +109,11 @@ table! {
         "" "com.sun.security.onlyCheckRevocationOfEECert (security property)" BOOL, "false" "" NO_JVM, "Check only the end certificate for revocation.";
         "" "zookeeper.log.dir" PATH, "" "" SCRIPTS, "Log directory, set by the start script.";
         "" "zookeeper.log.file" TEXT, "" "" SCRIPTS, "Log file, set by the start script.";
-        "" "env:ZOOCFGDIR" ENV, "= /etc/oxkeeper, else /etc/zookeeper/conf" "" WORKS, "Directory of the configuration. The default is that of the start scripts; oxkeeper init takes conf, and oxkeeper status looks there first.";
+        "" "env:ZOOCFGDIR" ENV, "= /etc/oxkeeper, else /etc/zookeeper/conf" "" WORKS, "Directory of the configuration. The default is that of the start scripts (in the tarball: conf beside bin); oxkeeper init takes conf, and oxkeeper status looks there first.";
         "" "env:ZOOCFG" ENV, "zoo.cfg" "" WORKS, "Name of the configuration file.";
-        "" "env:ZOO_LOG_DIR" ENV, "= /var/log/oxkeeper" "" WORKS, "Directory of the log files.";
+        "" "env:ZOO_LOG_DIR" ENV, "= /var/log/oxkeeper" "" WORKS, "Directory of the log files. In the tarball the default is logs beside bin.";
         "" "env:ZOO_LOG_FILE" ENV, "= by user and host" "" WORKS, "Name of the log file.";
+        "" "env:ZOO_LOG4J_PROP" ENV, "" "" WORKS, "The word before the first comma is the log level, unless --log-level, OXKEEPER_LOG or the logging file sets one.";
         "" "env:ZOOPIDFILE" ENV, "= dataDir/zookeeper_server.pid" "" WORKS, "File with the process id.";
         "" "env:ZK_SERVER_HEAP" ENV, "1000" "MiB" NO_JVM, "Heap of the server.";
         "" "env:SERVER_JVMFLAGS" ENV, "" "" WORKS, "Flags of the server; -D properties are taken, others are listed as ignored.";

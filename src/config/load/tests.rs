@@ -516,3 +516,64 @@ fn small_frames_and_purge_intervals_with_units_are_accepted() {
     assert_eq!(settings.limits.jute_maxbuffer, 512);
     assert_eq!(settings.storage.purge_interval, Some(std::time::Duration::from_secs(1800)));
 }
+
+const DEBIAN: &str = "/etc/zookeeper/conf";
+
+/// Loads `folder/zoo.cfg` with the given files.
+fn load_in(folder: &str, others: &[(&str, &str)]) -> Loaded {
+    let config = format!("{folder}/zoo.cfg");
+    load(&Request::file(&config), &memory(&[&[(config.as_str(), BASE)], others].concat()))
+}
+
+#[test]
+fn debians_environment_file_names_the_jaas_file() {
+    let jaas = "Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_bob=\"x\"; };";
+    for variable in ["JAVA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"] {
+        let environment = format!(
+            "NAME=zookeeper\nZOOCFGDIR=/etc/$NAME/conf\nZOO_LOG4J_PROP=\"WARN,ROLLINGFILE\"\n\
+             {variable}=\"-Xmx1g -Djava.security.auth.login.config=$ZOOCFGDIR/jaas.conf\"\n"
+        );
+        let files = [
+            ("/etc/zookeeper/conf/environment", environment.as_str()),
+            ("/etc/zookeeper/conf/jaas.conf", jaas),
+        ];
+        let loaded = load_in(DEBIAN, &files);
+        assert!(loaded.jaas.is_some(), "{variable}: {:?}", loaded.findings);
+        assert_eq!(loaded.log_level.as_deref(), Some("WARN"));
+    }
+}
+
+#[test]
+fn debians_defaults_file_overrides_its_environment_file_and_no_other() {
+    let flags = |folder: &str, defaults: &str| {
+        let environment = format!("{folder}/environment");
+        let files = [(environment.as_str(), "JAVA_OPTS=-Xms1g"), ("/etc/default/zookeeper", defaults)];
+        load_in(folder, &files).ignored_flags.into_iter().map(|ignored| ignored.flag).collect::<Vec<_>>()
+    };
+    assert_eq!(flags(DEBIAN, "#JAVA_OPTS=\"\""), ["-Xms1g"]);
+    assert_eq!(flags(DEBIAN, "JAVA_OPTS=-Xmx2g"), ["-Xmx2g"]);
+    assert_eq!(flags(DEBIAN, "JAVA_OPTS=\"$JAVA_OPTS -Xmx2g\""), ["-Xms1g", "-Xmx2g"]);
+    assert_eq!(flags("/srv/second", "JAVA_OPTS=-Xmx2g"), ["-Xms1g"]);
+    assert!(flags("/etc", "").is_empty(), "/etc/environment belongs to PAM");
+}
+
+#[test]
+fn lost_jvm_monitoring_gets_one_warning_that_names_the_prometheus_provider() {
+    for (variable, value, named) in [
+        ("SERVER_JVMFLAGS", "-Xmx1g -javaagent:/a.jar=7070:hunter2", "-javaagent:/a.jar=..."),
+        ("JAVA_TOOL_OPTIONS", "-javaagent:/a.jar", "-javaagent:/a.jar"),
+        ("JVMFLAGS", "-Dcom.sun.management.jmxremote.port=9010", "jmxremote.port"),
+        ("JMXPORT", "9010", "JMXPORT"),
+    ] {
+        // zkServer.sh exports what the file assigns, so the server sees both.
+        let file = format!("{variable}='{value}'");
+        let loaded = load_files(&[("/c/zoo.cfg", BASE), ("/c/java.env", &file)], &[(variable, value)], &[]);
+        let mut warnings = texts(&loaded, Severity::Warning);
+        warnings.retain(|warning| warning.contains("prometheus.PrometheusMetricsProvider"));
+        assert!(
+            matches!(&warnings[..], [one] if one.contains(named) && !one.contains("hunter2")),
+            "{warnings:?}"
+        );
+        assert!(loaded.settings.is_some());
+    }
+}
