@@ -13,6 +13,7 @@ use clap::ValueEnum as _;
 
 use crate::config::Files as _;
 use crate::config::properties::{Entry, parse_properties};
+use crate::config::shell::unquote;
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::os::log::Format;
 
@@ -44,7 +45,10 @@ pub fn read(path: &Path) -> Result<Logging, String> {
         .read(path, CONFIG_MAX_BYTES)
         .map_err(|e| format!("{shown}: {e}; make it readable for the user the server runs as"))?
         .ok_or_else(|| format!("{shown}: there is no such file; correct --logging"))?;
-    let entries = parse_properties(&bytes).map_err(|_| format!("{shown} is no file of key=value lines"))?;
+    let entries = parse_properties(&bytes).map_err(|bad| {
+        let (what, remedy) = bad.explain();
+        format!("{shown}: {what}; {remedy}")
+    })?;
     let mut logging = Logging::default();
     for entry in &entries {
         logging.take(entry).map_err(|why| format!("{shown}:{}: {why}", entry.line))?;
@@ -54,7 +58,7 @@ pub fn read(path: &Path) -> Result<Logging, String> {
 
 impl Logging {
     fn take(&mut self, entry: &Entry) -> Result<(), String> {
-        let (key, value) = (entry.key.as_str(), entry.value.trim());
+        let (key, value) = (entry.key.as_str(), unquote(&entry.value));
         let wrong = |cure: &str| format!("{key}={}: {cure}", value.escape_debug());
         match key {
             _ if value.is_empty() => {}
@@ -101,8 +105,10 @@ mod tests {
             file_size: Some(5),
             file_count: Some(0),
         };
-        assert_eq!(of(text), Ok(logging));
-        assert_eq!(of("level=\nfile=\n"), Ok(Logging::default()));
+        assert_eq!(of(text), Ok(logging.clone()));
+        let quoted = "level='debug'\nformat=\"json\"\nfile=\"/var/log/x\"\nfileSizeMB=\"5\"\nfileCount='0'\n";
+        assert_eq!(of(quoted), Ok(logging));
+        assert_eq!(of("level=\nfile=\"\"\n"), Ok(Logging::default()));
     }
 
     #[test]
@@ -112,6 +118,7 @@ mod tests {
             ("format=xml\n", "FILE:1: format=xml: give text, journal or json"),
             ("fileSizeMB=0\n", "FILE:1: fileSizeMB=0: give a number from 1"),
             ("fileCount=-1\n", "FILE:1: fileCount=-1: give a number"),
+            ("l\0e\0", "FILE: saved as UTF-16; save it as UTF-8"),
         ] {
             let said = of(text).unwrap_err();
             assert!(said.starts_with(why), "{said}");

@@ -60,6 +60,14 @@ pub fn parse_assignments(
     Ok(reader.out)
 }
 
+/// Removes white space and one pair of quotes around a value that was written as if a shell would read it.
+pub fn unquote(value: &str) -> &str {
+    let value = value.trim();
+    let inside =
+        |quote: char| value.strip_prefix(quote)?.strip_suffix(quote).filter(|rest| !rest.contains(quote));
+    inside('"').or_else(|| inside('\'')).map_or(value, str::trim)
+}
+
 /// A word of a command. `trouble` says why it could not be read without a shell.
 #[derive(Default)]
 struct Word {

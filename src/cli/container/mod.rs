@@ -85,6 +85,7 @@ fn serve() -> i32 {
             log_file: None,
             log_file_size: None,
             log_file_count: None,
+            main_class: None,
         }),
         Err(why) => {
             eprintln!("oxkeeper container: {why}");

@@ -3,6 +3,7 @@
 //! | module | |
 //! |---|---|
 //! | `format` | a line as people, journald or machines read it |
+//! | `level` | the names of levels, and levels for single modules |
 //! | `sink` | the thread that writes lines |
 //! | `rolling` | files that end at a size, of which a few are kept |
 //!
@@ -13,10 +14,12 @@
 //! * One event is one line; control characters in texts of clients are escaped.
 
 mod format;
+mod level;
 mod rolling;
 mod sink;
 
 pub use format::Format;
+pub use level::{LevelWarning, LogLevel};
 pub use rolling::Rolling;
 
 use std::fmt;
@@ -34,8 +37,8 @@ use sink::Queue;
 /// How to log.
 #[derive(Debug, Clone)]
 pub struct LogOptions {
-    /// Level, or `target=level` pairs between commas.
-    pub level: String,
+    /// Which events are logged.
+    pub level: LogLevel,
     /// `None`: journald's if standard error is its socket, text otherwise.
     pub format: Option<Format>,
     /// Into files instead of standard error.
@@ -56,8 +59,6 @@ pub struct LogFile {
 /// Why there is no log.
 #[derive(Debug)]
 pub enum LogError {
-    /// The level is no level.
-    Level(String),
     /// The file cannot be opened.
     File(PathBuf, io::Error),
     /// No thread could be started, or another log is installed.
@@ -67,12 +68,6 @@ pub enum LogError {
 impl fmt::Display for LogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            LogError::Level(text) => {
-                write!(
-                    f,
-                    "{text:?} is no log level: give error, warn, info, debug, trace or target=level pairs"
-                )
-            }
             LogError::File(path, e) => {
                 write!(f, "the log file {} cannot be opened: {e}; give another --log-file", path.display())
             }
@@ -90,14 +85,15 @@ pub struct LogGuard {
 }
 
 impl LogGuard {
-    /// From now on logs what `level` lets through; see [`LogOptions::level`].
+    /// Changes the level of the running log.
     ///
     /// # Errors
     ///
-    /// It is no level; the one before stays.
-    pub fn set_level(&self, level: &str) -> Result<(), LogError> {
-        let filter = filter(level)?;
-        self.filter.reload(filter).map_err(|e| LogError::System(e.to_string()))
+    /// The log is no longer installed.
+    pub fn set_level(&self, level: &LogLevel) -> Result<(), LogError> {
+        self.filter.reload(level.filter()).map_err(|e| LogError::System(e.to_string()))?;
+        report(level);
+        Ok(())
     }
 
     /// Waits until everything logged so far is written, but not for long.
@@ -118,7 +114,7 @@ impl Drop for LogGuard {
 ///
 /// See [`LogError`].
 pub fn install(options: &LogOptions) -> Result<LogGuard, LogError> {
-    let (filter, handle) = reload::Layer::new(filter(&options.level)?);
+    let (filter, handle) = reload::Layer::new(options.level.filter());
     let file = match &options.file {
         None => None,
         Some(f) => {
@@ -140,11 +136,14 @@ pub fn install(options: &LogOptions) -> Result<LogGuard, LogError> {
     };
     installed.map_err(|e| LogError::System(e.to_string()))?;
     std::panic::set_hook(Box::new(panicked(format, Arc::clone(&queue))));
+    report(&options.level);
     Ok(LogGuard { queue, filter: handle })
 }
 
-fn filter(level: &str) -> Result<EnvFilter, LogError> {
-    EnvFilter::try_new(level).map_err(|_| LogError::Level(level.to_owned()))
+fn report(level: &LogLevel) {
+    for warning in level.warnings() {
+        tracing::warn!("{warning}");
+    }
 }
 
 /// A panic is a bug: said on standard error, behind what was logged before it.

@@ -1,0 +1,187 @@
+//! Turns the log level that an operator wrote into filter directives.
+//!
+//! `tracing` reads every word that it does not know as the name of a module, and then logs that module alone. A
+//! level such as `WARNING` would therefore silence the server. No text is passed to it before it was checked here.
+//!
+//! # Invariants
+//!
+//! * Every text yields a filter with a default level, and that level is `off` only if the text says so.
+
+use std::fmt;
+
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::{Directive, LevelFilter};
+
+use crate::config::finding::clip;
+
+/// The names of log4j, logback, syslog and `java.util.logging`. The digits are those of `tracing`.
+const NAMES: [(LevelFilter, &[&str]); 6] = [
+    (LevelFilter::OFF, &["off", "none", "0"]),
+    (
+        LevelFilter::ERROR,
+        &["error", "err", "fatal", "severe", "crit", "critical", "alert", "emerg", "emergency", "panic", "1"],
+    ),
+    (LevelFilter::WARN, &["warn", "warning", "2"]),
+    (LevelFilter::INFO, &["info", "informational", "notice", "config", "3"]),
+    (LevelFilter::DEBUG, &["debug", "fine", "4"]),
+    (LevelFilter::TRACE, &["trace", "all", "finer", "finest", "5"]),
+];
+
+/// Appenders of ZooKeeper's logging files. log4j lists them after the level, as in `INFO,CONSOLE`.
+const APPENDERS: [&str; 3] = ["console", "rollingfile", "tracefile"];
+
+/// The root of all modules that log.
+const CRATE: &str = env!("CARGO_CRATE_NAME");
+
+/// A part of a log level that was not understood. The server logs it and continues.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LevelWarning {
+    /// The word is not the name of a level.
+    UnknownLevel { word: String, used: LevelFilter },
+    /// The left side of a `target=level` pair is not a module of the server.
+    UnknownTarget(String),
+}
+
+impl fmt::Display for LevelWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            LevelWarning::UnknownLevel { word, used } => write!(
+                f,
+                "{:?} is not a log level, so {used} is used; write error, warn, info, debug or trace",
+                clip(word)
+            ),
+            LevelWarning::UnknownTarget(target) => write!(
+                f,
+                "the log level for {:?} is ignored because the server has no such module; \
+                 write a pair such as {CRATE}::kerberos=debug",
+                clip(target)
+            ),
+        }
+    }
+}
+
+/// A default level, and levels for single modules.
+#[derive(Debug, Clone)]
+pub struct LogLevel {
+    default: LevelFilter,
+    targets: Vec<Directive>,
+    warnings: Vec<LevelWarning>,
+}
+
+impl LogLevel {
+    /// Reads a level and `target=level` pairs, separated by commas. The default level is `info`.
+    pub fn parse(text: &str) -> Self {
+        let mut level = LogLevel { default: LevelFilter::INFO, targets: Vec::new(), warnings: Vec::new() };
+        let mut unknown = Vec::new();
+        // Properties files and container variables keep trailing comments and quotes in the value.
+        let text = text.split_once('#').map_or(text, |(before, _)| before);
+        for part in text.split(',').map(trim).filter(|part| !part.is_empty()) {
+            // A filter on the fields of a span has an equals sign of its own: `target[span{field=value}]`.
+            if let Some((target, word)) = part.rsplit_once('=').filter(|_| !part.ends_with(']')) {
+                level.add_target(trim(target), trim(word));
+            } else if let Some(named) = by_name(part) {
+                level.default = named;
+            } else if is_target(part) {
+                level.add_target(part, "trace");
+            } else if !APPENDERS.iter().any(|name| name.eq_ignore_ascii_case(part)) {
+                unknown.push(part.to_owned());
+            }
+        }
+        let used = level.default;
+        level.warnings.extend(unknown.into_iter().map(|word| LevelWarning::UnknownLevel { word, used }));
+        level
+    }
+
+    /// The parts of the text that were not understood.
+    pub fn warnings(&self) -> &[LevelWarning] {
+        &self.warnings
+    }
+
+    pub(super) fn filter(&self) -> EnvFilter {
+        let default = EnvFilter::default().add_directive(self.default.into());
+        self.targets.iter().cloned().fold(default, EnvFilter::add_directive)
+    }
+
+    fn add_target(&mut self, target: &str, word: &str) {
+        let named = by_name(word);
+        let used = named.unwrap_or(LevelFilter::INFO);
+        let Some(directive) = format!("{target}={used}").parse().ok().filter(|_| is_target(target)) else {
+            self.warnings.push(LevelWarning::UnknownTarget(target.to_owned()));
+            return;
+        };
+        self.targets.push(directive);
+        if named.is_none() {
+            self.warnings.push(LevelWarning::UnknownLevel { word: word.to_owned(), used });
+        }
+    }
+}
+
+fn trim(text: &str) -> &str {
+    text.trim_matches(|c: char| c.is_whitespace() || c == '"' || c == '\'')
+}
+
+fn by_name(word: &str) -> Option<LevelFilter> {
+    let word = word.to_ascii_lowercase();
+    // syslog.h writes LOG_WARNING.
+    let word = word.strip_prefix("log_").unwrap_or(&word);
+    NAMES.iter().find(|(_, names)| names.contains(&word)).map(|(level, _)| *level)
+}
+
+/// Whether the text names one of the server's modules, or a span.
+fn is_target(text: &str) -> bool {
+    text.starts_with(CRATE) || text.starts_with('[')
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn read(text: &str) -> (String, usize) {
+        let level = LogLevel::parse(text);
+        (level.filter().to_string(), level.warnings().len())
+    }
+
+    #[test]
+    fn the_names_of_log4j_logback_and_syslog_are_levels() {
+        for (level, texts) in [
+            ("off", &["OFF", "0"][..]),
+            ("error", &["ERROR", "FATAL", "emerg", "alert", "crit", "err", "SEVERE"]),
+            ("warn", &["WARN", "warning", "LOG_WARNING", "\"warn\"", " warn # for now", "WARN, CONSOLE"]),
+            ("info", &["Info", "notice", "", " ", ",", "INFO,ROLLINGFILE"]),
+            ("debug", &["DEBUG", "FINE", "'debug'", "4"]),
+            ("trace", &["TRACE", "ALL", "finest"]),
+        ] {
+            for text in texts {
+                assert_eq!(read(text), (level.to_owned(), 0), "{text:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn any_other_word_is_reported_and_means_info() {
+        for text in ["verbose", "inf0", "9", "debug info", "level=debug", "org.apache.zookeeper=OFF", "="] {
+            assert_eq!(read(text), ("info".to_owned(), 1), "{text:?}");
+        }
+        let warning = LogLevel::parse("loud,debug").warnings()[0].to_string();
+        assert!(warning.starts_with("\"loud\" is not a log level, so debug is used"), "{warning}");
+    }
+
+    #[test]
+    fn a_level_for_one_module_does_not_silence_the_others() {
+        assert_eq!(read("oxkeeper::zab=FINE"), ("oxkeeper::zab=debug,info".to_owned(), 0));
+        assert_eq!(read("oxkeeper::zab"), ("oxkeeper::zab=trace,info".to_owned(), 0));
+        assert_eq!(read("fatal, oxkeeper::zab = all"), ("oxkeeper::zab=trace,error".to_owned(), 0));
+        assert_eq!(read("warn,oxkeeper::zab=loud"), ("oxkeeper::zab=info,warn".to_owned(), 1));
+    }
+
+    proptest! {
+        #[test]
+        fn no_text_switches_the_log_off_by_accident(text in "[a-e\\[\\]{}=,: \"]{0,30}|oxkeeper[a-e\\[\\]{}=,:]{0,20}") {
+            let level = LogLevel::parse(&text);
+            prop_assert_ne!(level.default, LevelFilter::OFF);
+            prop_assert!(level.filter().max_level_hint().is_none_or(|most| most >= LevelFilter::INFO));
+        }
+    }
+}
