@@ -1,23 +1,69 @@
-# zkEnv.sh: what the wrappers with ZooKeeper's names share; to be sourced. Reads what ZooKeeper's own reads: --config,
-# ZOOCFGDIR, ZOOCFG, ZOO_LOG_DIR, zookeeper-env.sh and java.env beside zoo.cfg.
+# zkEnv.sh: sourced by the wrappers that have ZooKeeper's names. It reads what ZooKeeper's own script reads: --config,
+# ZOOCFGDIR, ZOOCFG, ZOO_LOG_DIR, and zookeeper-env.sh, java.env and Debian's environment beside zoo.cfg.
+# The wrappers must keep working with bash 4.2 and coreutils 8.22 (CentOS 7).
+
+# `sh zkServer.sh` starts bash in POSIX mode, which has no process substitution before bash 5.1.
+set +o posix
+
+# In the tarball the binary is beside the wrappers, and conf and logs are beside their directory.
+oxkeeper_bin=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
+oxkeeper_home=
+if [ -f "$oxkeeper_bin/oxkeeper" ]; then
+    oxkeeper_home=$(dirname "$oxkeeper_bin")
+fi
+
+# default_config_dir: prints the directory of zoo.cfg for a caller that names none.
+default_config_dir() {
+    local linked_from
+    linked_from=$(readlink -f "$(dirname "$0")/..")
+    if [ -L "$0" ] && [ -e "$linked_from/conf/zoo.cfg" ]; then
+        # The wrapper replaces a script of a ZooKeeper installation, so it uses that installation's configuration.
+        echo "$linked_from/conf"
+    elif [ -n "$oxkeeper_home" ] && [ -d "$oxkeeper_home/conf" ]; then
+        echo "$oxkeeper_home/conf"
+    elif [ -e /etc/oxkeeper/zoo.cfg ]; then
+        echo /etc/oxkeeper
+    else
+        echo /etc/zookeeper/conf
+    fi
+}
+
+# read_debian_environment: sources Debian's file. It assigns its paths unconditionally, so a copy of it still points
+# to /etc/zookeeper/conf. The directory in which it was found, and the caller's choices, therefore take precedence.
+read_debian_environment() {
+    local directory=$ZOOCFGDIR config=${ZOOCFG:-} logs=${ZOO_LOG_DIR:-}
+    # Like the server, accept the byte order mark and the line ends of other systems' editors.
+    . <(LC_ALL=C sed '1s/^\xef\xbb\xbf//; s/\r$//; s/\r/\n/g' "$directory/environment")
+    ZOOCFG=${ZOOCFG:-}
+    ZOOCFG=${config:-${ZOOCFG#"$ZOOCFGDIR"/}}
+    ZOOCFGDIR=$directory
+    ZOO_LOG_DIR=${logs:-${ZOO_LOG_DIR:-}}
+}
 
 if [ $# -gt 1 ] && [ "$1" = --config ]; then
     ZOOCFGDIR=$2
     shift 2
 fi
-if [ -z "${ZOOCFGDIR:-}" ]; then
-    ZOOCFGDIR=/etc/oxkeeper
-    # The drop-in: a ZooKeeper was here before, and this package has not been configured.
-    [ -e "$ZOOCFGDIR/zoo.cfg" ] || ZOOCFGDIR=/etc/zookeeper/conf
+ZOOCFGDIR=${ZOOCFGDIR:-$(default_config_dir)}
+# /etc/environment belongs to PAM.
+if [ -f "$ZOOCFGDIR/environment" ] && [ ! "$ZOOCFGDIR" -ef /etc ]; then
+    read_debian_environment
 fi
 [ ! -f "$ZOOCFGDIR/zookeeper-env.sh" ] || . "$ZOOCFGDIR/zookeeper-env.sh"
-ZOOCFG=$ZOOCFGDIR/${ZOOCFG:-zoo.cfg}
+case ${ZOOCFG:-} in
+/*) ;;
+*) ZOOCFG=$ZOOCFGDIR/${ZOOCFG:-zoo.cfg} ;;
+esac
 [ ! -f "$ZOOCFGDIR/java.env" ] || . "$ZOOCFGDIR/java.env"
-ZOO_LOG_DIR=${ZOO_LOG_DIR:-/var/log/oxkeeper}
-# Settings travel in these, as -D flags; flags of the virtual machine mean nothing here and are passed over.
-export JVMFLAGS SERVER_JVMFLAGS CLIENT_JVMFLAGS
-
+if [ -n "$oxkeeper_home" ]; then
+    OXKEEPER=${OXKEEPER:-$oxkeeper_bin/oxkeeper}
+    [ ! -d "$oxkeeper_home/conf" ] || ZOO_LOG_DIR=${ZOO_LOG_DIR:-$oxkeeper_home/logs}
+fi
 OXKEEPER=${OXKEEPER:-/usr/bin/oxkeeper}
+ZOO_LOG_DIR=${ZOO_LOG_DIR:-/var/log/oxkeeper}
+# The files above may set these without exporting them. The binary takes the -D flags and the log level from them.
+export JVMFLAGS SERVER_JVMFLAGS CLIENT_JVMFLAGS OXKEEPER_LOG ZOO_LOG4J_PROP
+
 if [ ! -x "$OXKEEPER" ]; then
     echo "Error: $OXKEEPER is not there; install the package, or name the binary by OXKEEPER." >&2
     exit 1

@@ -47,8 +47,10 @@ log=zookeeper-${USER:-$(id -un)}-server-${HOSTNAME:-$(uname -n)}
 out=$ZOO_LOG_DIR/$log.out
 command=("$OXKEEPER" serve)
 [ ! -f "$ZOOCFGDIR/logging" ] || command+=(--logging "$ZOOCFGDIR/logging")
-foreground=("${command[@]}" "$ZOOCFG")
-command+=(--log-file "$ZOO_LOG_DIR/${ZOO_LOG_FILE:-$log.log}" "$ZOOCFG")
+# Ambari and many site scripts find the server by the last two words of ZooKeeper's command line.
+identity=(--main-class org.apache.zookeeper.server.quorum.QuorumPeerMain "$ZOOCFG")
+foreground=("${command[@]}" "${identity[@]}")
+command+=(--log-file "$ZOO_LOG_DIR/${ZOO_LOG_FILE:-$log.log}" "${identity[@]}")
 
 # ended_within SECONDS PID: did it end in the time?
 ended_within() {
@@ -72,6 +74,11 @@ start() {
         return 1
     fi
     mkdir -p "$(dirname "$pid_file")" "$ZOO_LOG_DIR"
+    if ! : >> "$out"; then
+        echo FAILED TO START
+        echo "$(id -un) cannot write to $ZOO_LOG_DIR; set ZOO_LOG_DIR to a directory of this user." >&2
+        return 1
+    fi
     nohup "${command[@]}" > "$out" 2>&1 < /dev/null &
     pid=$!
     if ! echo -n "$pid" > "$pid_file"; then

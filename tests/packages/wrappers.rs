@@ -5,16 +5,16 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::need;
-use crate::support::dirs::Dir;
+use crate::support::dirs::{Dir, copy_into};
 use crate::support::server::Kind;
-use crate::support::{fourlw, java, ox, ports};
+use crate::support::{fourlw, java, ox, ports, process};
 
 /// Java's script, whose text is ZooKeeper's.
 const JAVAS: &str = "/usr/share/zookeeper/bin/zkServer.sh";
@@ -103,6 +103,35 @@ impl Home {
         fs::read_to_string(self.dir.path().join("data/zookeeper_server.pid")).ok()?.trim().parse().ok()
     }
 
+    /// Ambari looks for these two words in the command line of a process.
+    fn assert_listed_as_zookeeper(&self, pid: u32) {
+        let words = fs::read_to_string(format!("/proc/{pid}/cmdline")).expect("a process");
+        let expected = "\0org.apache.zookeeper.server.quorum.QuorumPeerMain\0HOME/conf/zoo.cfg\0";
+        assert!(self.same(&words).ends_with(expected), "{words:?}");
+    }
+
+    /// The text of all files in a directory of logs.
+    fn logs(&self, directory: &str) -> String {
+        let files = fs::read_dir(self.dir.path().join(directory)).expect("logs").flatten();
+        files.map(|file| fs::read_to_string(file.path()).expect("text")).collect()
+    }
+
+    /// Copies the wrappers and the binary to `bin`, as in the tarball.
+    fn unpack_tarball(&self) {
+        let bin = self.dir.path().join("bin");
+        copy_into(&wrappers(), &bin).expect("copied");
+        symlink(ox::binary(), bin.join("oxkeeper")).expect("linked");
+    }
+
+    /// Runs a script below the installation without any of ZooKeeper's variables; returns both outputs.
+    fn run_without_variables(&self, script: &str, args: &[&str]) -> String {
+        let mut command = Command::new("bash");
+        command.arg(self.dir.path().join(script)).args(args);
+        command.env_clear().env("PATH", "/usr/bin:/bin").current_dir("/");
+        let (_, output) = process::run(command, None, Duration::from_secs(60)).expect("the script ends");
+        self.same(&output)
+    }
+
     /// Waits until it serves, or does not any more.
     fn wait(&self, serves: bool) {
         let deadline = Instant::now() + Duration::from_secs(60);
@@ -182,8 +211,7 @@ fn what_cannot_start_is_said_at_once() {
     let told = home.run(&["start"], &[]);
     assert_eq!((told.code, told.out.as_str()), (Some(1), "Starting zookeeper ... FAILED TO START\n"));
     assert!(begun.elapsed() < Duration::from_secs(30));
-    let log = fs::read_dir(home.dir.path().join("logs")).expect("logs").flatten();
-    let log: String = log.map(|file| fs::read_to_string(file.path()).expect("text")).collect();
+    let log = home.logs("logs");
     assert!(log.contains("clientPort"), "the reason is in the logs: {log}");
     let told = home.run(&["stop"], &[]);
     assert_eq!((told.code, told.out.as_str()), (Some(0), "Stopping zookeeper ... STOPPED\n"));
@@ -225,12 +253,10 @@ fn the_printed_command_starts_the_server_and_config_names_a_directory() {
     let line = told.out.replace("HOME", &home.dir.path().display().to_string());
     let mut command = Command::new("bash");
     command.arg("-c").arg(format!("exec {line}"));
-    let mut server = crate::support::process::Process::start(command, &home.dir.path().join("sh"))
-        .expect("the command runs");
+    let mut server = process::Process::start(command, &home.dir.path().join("sh")).expect("the command runs");
     home.wait(true);
     server.stop();
-    let log = fs::read_dir(home.dir.path().join("logs")).expect("logs").flatten();
-    let log: String = log.map(|file| fs::read_to_string(file.path()).expect("text")).collect();
+    let log = home.logs("logs");
     assert!(log.contains("serving") && log.contains("DEBUG"), "level of conf/logging: {log}");
     // Another file of the directory, or anywhere.
     let named = home.run(&["print-cmd", "other.cfg"], &[]);
@@ -248,9 +274,76 @@ fn a_server_in_the_foreground_is_the_script_itself() {
     command.arg(home.script()).arg("start-foreground");
     command.env("ZOOCFGDIR", home.dir.path().join("conf")).env("OXKEEPER", ox::binary());
     let log = home.dir.path().join("log");
-    let mut server = crate::support::process::Process::start(command, &log).expect("started");
+    let mut server = process::Process::start(command, &log).expect("started");
     home.wait(true);
     let comm = fs::read_to_string(format!("/proc/{}/comm", server.pid())).expect("a process");
     assert_eq!(comm.trim(), "oxkeeper");
+    home.assert_listed_as_zookeeper(server.pid());
     assert_eq!(server.stop().and_then(|status| status.code()), Some(0));
+}
+
+#[test]
+fn the_tarball_uses_its_own_binary_configuration_and_logs() {
+    let home = Home::new(Kind::Oxkeeper).expect("an installation");
+    home.unpack_tarball();
+    let link = home.dir.path().join("else where/bin/zkServer.sh");
+    fs::create_dir_all(link.parent().expect("a directory")).expect("created");
+    symlink("../../bin/zkServer.sh", &link).expect("linked");
+
+    let output = home.run_without_variables("else where/bin/zkServer.sh", &["start"]);
+    assert!(output.ends_with("HOME/conf/zoo.cfg\nStarting zookeeper ... STARTED\n"), "{output}");
+    home.wait(true);
+    home.assert_listed_as_zookeeper(home.pid().expect("a pid file"));
+    let server = format!("127.0.0.1:{}", home.port);
+    assert!(
+        home.run_without_variables("bin/zkCli.sh", &["-server", &server, "ls", "/"]).contains("[zookeeper]")
+    );
+    assert!(home.run_without_variables("bin/zkServer.sh", &["stop"]).ends_with("STOPPED\n"));
+    assert!(home.logs("logs").contains("serving"));
+
+    // A link in ZooKeeper's own bin directory, as under Ambari, refers to the configuration beside that directory.
+    home.dir.write("else where/conf/zoo.cfg", "");
+    let output = home.run_without_variables("else where/bin/zkServer.sh", &["print-cmd"]);
+    assert!(
+        output.contains("Using config: HOME/else where/conf/zoo.cfg\n\"HOME/bin/oxkeeper\" "),
+        "{output}"
+    );
+}
+
+#[test]
+fn debians_environment_file_supplies_flags_log_directory_and_level() {
+    let home = Home::new(Kind::Oxkeeper).expect("an installation");
+    let environment = format!(
+        "ZOOCFGDIR=/etc/zookeeper/conf\nZOOCFG=/etc/zookeeper/conf/zoo.cfg\nZOO_LOG_DIR={}/debian-logs\n\
+         ZOO_LOG4J_PROP=DEBUG,ROLLINGFILE\nJAVA_OPTS=\"-Dzookeeper.4lw.commands.whitelist=ruok -javaagent:/a.jar\"\n",
+        home.dir.path().display()
+    );
+    home.dir.write("conf/environment", &environment);
+    let started = home.run(&["start"], &[("ZOO_LOG_DIR", "")]);
+    assert!(started.err.ends_with("Using config: HOME/conf/zoo.cfg\n"), "{started:?}");
+    home.wait(true);
+    home.run(&["stop"], &[]);
+    let log = home.logs("debian-logs");
+    assert!(log.contains("DEBUG") && log.contains("-javaagent:/a.jar is ignored"), "{log}");
+    assert!(home.run(&["print-cmd"], &[]).out.contains("\"HOME/logs/"), "the caller's ZOO_LOG_DIR wins");
+    let expected = home.run(&["print-cmd"], &[("ZOO_LOG_DIR", "")]);
+    for line_end in ["\r\n", "\r"] {
+        home.dir.write("conf/environment", &format!("\u{feff}{}", environment.replace('\n', line_end)));
+        assert_eq!(home.run(&["print-cmd"], &[("ZOO_LOG_DIR", "")]), expected, "{line_end:?}");
+    }
+
+    // Python's virtual environments often have this name.
+    fs::remove_file(home.dir.path().join("conf/environment")).expect("removed");
+    fs::create_dir(home.dir.path().join("conf/environment")).expect("created");
+    assert_eq!(home.run(&["start"], &[]).code, Some(0));
+}
+
+#[test]
+fn a_log_directory_that_cannot_be_written_is_named() {
+    let home = Home::new(Kind::Oxkeeper).expect("an installation");
+    home.dir.write("logs", "");
+    let refused = home.run(&["start"], &[]);
+    assert_eq!((refused.code, refused.out.as_str()), (Some(1), "Starting zookeeper ... FAILED TO START\n"));
+    assert!(refused.err.contains("cannot write to HOME/logs; set ZOO_LOG_DIR"), "{refused:?}");
+    assert_eq!(home.pid(), None);
 }
