@@ -15,8 +15,11 @@ umask 022
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-root=$work/root volumes=$work/volumes
-mkdir -p "$root"/{etc,usr/{bin,lib,lib64,share/doc/oxkeeper},proc,dev,sys} "$volumes"/{conf,data,datalog,logs}
+root=$work/root volumes=$work/volumes shared=$work/shared
+mkdir -p "$root"/{etc,usr/{bin,lib,lib64,share/doc/oxkeeper},proc,dev,sys} "$volumes"/{data,datalog,logs}
+# A new named volume inherits owner and mode from the image's directory. Bitnami's containers run as user 1001 in
+# group 0, so that group may write to the directories that they need.
+install -d -m 775 "$shared"/{conf,bitnami,bitnami/zookeeper}
 ln -s usr/lib "$root/lib"
 ln -s usr/lib64 "$root/lib64"
 ln -s usr/bin "$root/bin"
@@ -55,16 +58,18 @@ blob() { # blob FILE: becomes a blob; $digest and $size
     mv "$1" "$out/blobs/sha256/$digest"
 }
 diff_ids= layers= layer_files=
-layer() { # layer FOLDER OWNER
-    tar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner="$2" --group="$2" --numeric-owner -C "$1" -cf "$work/layer" .
+layer() { # layer FOLDER OWNER GROUP ENTRY...
+    tar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner="$2" --group="$3" --numeric-owner -C "$1" -cf "$work/layer" "${@:4}"
     diff_ids+=${diff_ids:+,}\"sha256:$(sha256sum "$work/layer" | cut -d' ' -f1)\"
     gzip -9n "$work/layer"
     blob "$work/layer.gz"
     layer_files+=${layer_files:+,}\"blobs/sha256/$digest\"
     layers+=${layers:+,}'{"mediaType":"application/vnd.oci.image.layer.v1.tar+gzip","digest":"sha256:'$digest'","size":'$size'}'
 }
-layer "$root" 0
-layer "$volumes" $USER_ID
+# Only the first layer has an entry for ".": in a later one it would give / to that layer's owner.
+layer "$root" 0 0 .
+layer "$volumes" $USER_ID $USER_ID ./data ./datalog ./logs
+layer "$shared" $USER_ID 0 ./bitnami ./conf
 
 cat > "$work/config" <<X
 {"created":"$(date -ud "@$SOURCE_DATE_EPOCH" +%Y-%m-%dT%H:%M:%SZ)","architecture":"$arch","os":"linux",

@@ -73,10 +73,22 @@ impl Image {
         self.entrypoint = words.iter().filter_map(|word| word.as_str().map(str::to_owned)).collect();
         let root = self.home.path().join("root");
         fs::create_dir(&root).expect("made");
+        let mut listing = String::new();
         for layer in layers {
             let mut tar = Command::new("tar");
-            tar.arg("-C").arg(&root).arg("-xzf").arg(blob(layer));
-            done(tar).expect("unpacked");
+            tar.arg("-C").arg(&root).args(["--numeric-owner", "-xzvvf"]).arg(blob(layer));
+            listing.push_str(&done(tar).expect("unpacked"));
+        }
+        // The last layer that lists a directory decides its owner, which a new named volume inherits.
+        for (directory, expected) in [
+            (" ./", "drwxr-xr-x 0/0 "),
+            (" ./data/", "drwxr-xr-x 1000/1000 "),
+            (" ./conf/", "drwxrwxr-x 1000/0 "),
+            (" ./bitnami/", "drwxrwxr-x 1000/0 "),
+            (" ./bitnami/zookeeper/", "drwxrwxr-x 1000/0 "),
+        ] {
+            let entry = listing.lines().rfind(|line| line.ends_with(directory));
+            assert!(entry.is_some_and(|line| line.starts_with(expected)), "{directory}: {entry:?}");
         }
     }
 
@@ -166,8 +178,6 @@ fn the_image_serves_without_root_and_takes_volumes_over() {
     let volumes = image.home.path().join("volumes");
     fs::create_dir_all(volumes.join("bitnami")).expect("made");
     fs::rename(volumes.join("data"), volumes.join("bitnami/data")).expect("moved");
-    fs::create_dir_all(image.home.path().join("root/bitnami/zookeeper"))
-        .expect("the runtime makes mount points");
     let port_text = port.to_string();
     let variables = [("ZOO_PORT_NUMBER", port_text.as_str()), ("ALLOW_ANONYMOUS_LOGIN", "yes")];
     let given = [("conf-3", "/conf"), ("bitnami", "/bitnami/zookeeper"), ("datalog", "/datalog")];
@@ -175,6 +185,32 @@ fn the_image_serves_without_root_and_takes_volumes_over() {
     let mut server = image.serve("bitnami", port, &given, &variables, &[]);
     assert!(image.shell(port, &["get", "/kept"]).contains("data"));
     assert_eq!(end(&mut server), Some(0), "{}", server.log());
+
+    // A new named volume starts as a copy of the image's /bitnami. The quotes are those of a Compose file.
+    fs::create_dir_all(volumes.join("new/zookeeper")).expect("made");
+    let given = [("conf-4", "/conf"), ("new", "/bitnami"), ("data-4", "/data"), ("datalog-4", "/datalog")];
+    let variables = [
+        ("ZOO_PORT_NUMBER", port_text.as_str()),
+        ("ZOO_ENABLE_AUTH", "\"yes\""),
+        ("ZOO_SERVER_USERS", "bob"),
+        ("ZOO_SERVER_PASSWORDS", "hunter2"),
+        ("ZOO_CLIENT_USER", "bob"),
+        ("ZOO_CLIENT_PASSWORD", "hunter2"),
+        ("JVMFLAGS", "\"-Xmx1g -Dzookeeper.sessionRequireClientSASLAuth=true\""),
+    ];
+    let address = format!("127.0.0.1:{port}");
+    let whoami = ["/usr/bin/zkCli.sh", "-server", &address, "whoami"];
+    for command in
+        [&["/opt/bitnami/scripts/zookeeper/run.sh"][..], &["zkServer.sh", "start-foreground", "zoo.cfg"]]
+    {
+        let mut server = image.serve("new", port, &given, &variables, command);
+        assert!(done(image.command(&given, &variables, &whoami)).expect("an answer").contains("sasl: bob"));
+        assert!(done(image.command(&[], &[], &whoami)).is_err(), "JVMFLAGS requires authentication");
+        assert_eq!(end(&mut server), Some(0), "{}", server.log());
+        assert!(!server.log().contains("hunter2") && !server.log().contains("no effect"), "{}", server.log());
+    }
+    assert!(volumes.join("new/zookeeper/data/version-2").is_dir());
+    assert_eq!(fs::read_dir(volumes.join("data-4")).expect("a volume").count(), 0);
 }
 
 #[test]

@@ -1,143 +1,119 @@
-//! `oxkeeper container`: what the container image runs. It sets the server up by environment variables, and knows the
-//! commands of the official ZooKeeper image, which has scripts for them.
-//!
-//! # Invariants
-//!
-//! * A zoo.cfg and a myid that are there are used as they are.
-//! * Files with passwords are made for this user alone, and no password is printed.
+//! `oxkeeper container`: the entry point of the container image. It configures the server from environment
+//! variables, and accepts the commands for which the official ZooKeeper image and Bitnami's have scripts.
 
 mod environment;
+mod layout;
+mod members;
+mod report;
+mod setup;
+mod variables;
 
-use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
-use std::io::{ErrorKind, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use environment::{Image, Variables, jaas, my_id, zoo_cfg};
+use layout::Volumes;
+use report::SetupError;
+use setup::{JAAS_FILE, JAAS_PROPERTY, config_directory, prepare};
+use variables::Variables;
 
 use super::configuration::ConfigArgs;
-use super::serve::{self, ServeArgs};
+use super::serve::{self, Additions, ServeArgs};
 use super::{shell, status};
 use crate::config::EXIT_BAD_CONFIG;
+use crate::config::jaas::parse_jaas;
+use crate::config::sources::FLAG_VARIABLES;
 
-/// Where Bitnami's image has its volume.
-const BITNAMI: &str = "/bitnami/zookeeper";
 /// Scripts of ZooKeeper that are links to this program in the image.
 pub const SCRIPTS: [&str; 2] = ["zkServer.sh", "zkCli.sh"];
-const COMMANDS: &str = "there are zkServer.sh start-foreground, zkServer.sh status and zkCli.sh, and every command of \
-                        oxkeeper with --entrypoint oxkeeper";
+const COMMANDS: &str = "there are zkServer.sh start-foreground [FILE], zkServer.sh status [FILE] and zkCli.sh, and \
+                        every command of oxkeeper with --entrypoint oxkeeper";
 
-/// Runs what a container was started with; its exit code.
+/// Runs what a container was started with; returns its exit code.
 pub fn run(words: &[String]) -> i32 {
+    dispatch(words, Variables::of_process()).unwrap_or_else(|error| {
+        eprintln!("oxkeeper container: {error}");
+        EXIT_BAD_CONFIG
+    })
+}
+
+fn dispatch(words: &[String], variables: Variables) -> Result<i32, SetupError> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    match words.as_slice() {
-        [] | ["zkServer.sh", "start-foreground"] => serve(),
-        ["zkServer.sh", "status"] => status::run(&[folders().conf.join("zoo.cfg").display().to_string()]),
-        ["zkCli.sh", rest @ ..] => {
-            shell::run(&rest.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
+    // Manifests often name a script by its path in the other image.
+    let script = words.first().and_then(|path| path.rsplit('/').next());
+    let (directory, arguments) = match words.get(1..).unwrap_or_default() {
+        ["--config", directory, rest @ ..] => (PathBuf::from(directory), rest),
+        rest => (config_directory(&variables)?, rest),
+    };
+    match (script, arguments) {
+        // run.sh is the default command of Bitnami's image.
+        (None | Some("run.sh"), []) => serve(&config_file(&directory, &[]), variables),
+        (Some("zkServer.sh"), ["start-foreground", file @ ..]) if file.len() < 2 => {
+            serve(&config_file(&directory, file), variables)
         }
-        ["--help" | "-h"] => {
+        (Some("zkServer.sh"), ["status", file @ ..]) if file.len() < 2 => {
+            Ok(status::run(&[config_file(&directory, file).display().to_string()]))
+        }
+        (Some("zkCli.sh"), rest) => {
+            let login = client_login(&directory, &variables);
+            let words: Vec<String> =
+                login.into_iter().chain(rest.iter().map(|word| (*word).to_owned())).collect();
+            Ok(shell::run(&words))
+        }
+        (Some("--help" | "-h"), []) => {
             println!("The entry point of the image. Without a command it serves; {COMMANDS}.");
-            0
+            Ok(0)
         }
-        other => {
+        _ => {
             eprintln!(
                 "oxkeeper container: {} is not in this image; {COMMANDS}",
-                other.join(" ").escape_debug()
+                words.join(" ").escape_debug()
             );
-            EXIT_BAD_CONFIG
+            Ok(EXIT_BAD_CONFIG)
         }
     }
 }
 
-/// Directories of the container.
-struct Folders {
-    image: Image,
-    conf: PathBuf,
-    data: PathBuf,
-    data_log: Option<PathBuf>,
+/// As in `zkServer.sh`, a bare file name refers to the configuration directory.
+fn config_file(directory: &Path, argument: &[&str]) -> PathBuf {
+    match argument.first() {
+        Some(path) if path.contains('/') => PathBuf::from(path),
+        name => directory.join(name.unwrap_or(&"zoo.cfg")),
+    }
 }
 
-fn folders() -> Folders {
-    let image = if Path::new(BITNAMI).is_dir() { Image::Bitnami } else { Image::Official };
-    let given = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let (data, data_log) = match image {
-        Image::Official => (PathBuf::from("/data"), Some(PathBuf::from("/datalog"))),
-        Image::Bitnami => (Path::new(BITNAMI).join("data"), None),
+/// The flag that makes the shell authenticate as `ZOO_CLIENT_USER`, unless the environment names another JAAS file.
+fn client_login(directory: &Path, variables: &Variables) -> Option<String> {
+    let names_a_file = |name| variables.list(name).is_ok_and(|flags| flags.contains(JAAS_PROPERTY));
+    if ["JVMFLAGS", "CLIENT_JVMFLAGS"].into_iter().any(names_a_file) {
+        return None;
+    }
+    let path = directory.join(JAAS_FILE);
+    let jaas = parse_jaas(&std::fs::read_to_string(&path).ok()?, &|_| None).ok()?;
+    jaas.section("Client").map(|_| format!("-D{JAAS_PROPERTY}={}", path.display()))
+}
+
+fn serve(config: &Path, variables: Variables) -> Result<i32, SetupError> {
+    let mut additions = Additions::default();
+    for name in FLAG_VARIABLES {
+        additions.environment.extend(variables.flags(name)?.map(|flags| (name.to_owned(), flags)));
+    }
+    let log_level = match variables.raw("OXKEEPER_LOG")? {
+        None => variables.raw("ZOO_LOG_LEVEL")?,
+        level => level,
     };
-    Folders {
-        image,
-        conf: given("ZOO_CONF_DIR").unwrap_or_else(|| "/conf".into()),
-        data: given("ZOO_DATA_DIR").unwrap_or(data),
-        data_log: given("ZOO_DATA_LOG_DIR").or(data_log),
-    }
+    prepare(config, &variables, &Volumes::of_process())?;
+    additions.warnings = variables.into_warnings().iter().map(ToString::to_string).collect();
+    let args = ServeArgs {
+        config: ConfigArgs { config: vec![config.into()], property: Vec::new() },
+        logging: None,
+        log_level,
+        log_format: None,
+        log_file: None,
+        log_file_size: None,
+        log_file_count: None,
+        main_class: None,
+    };
+    Ok(serve::run_with(&args, &additions))
 }
 
-fn serve() -> i32 {
-    let folders = folders();
-    match prepare(&folders) {
-        Ok(config) => serve::run(&ServeArgs {
-            config: ConfigArgs { config: vec![config.into()], property: Vec::new() },
-            logging: None,
-            log_level: std::env::var("OXKEEPER_LOG").or_else(|_| std::env::var("ZOO_LOG_LEVEL")).ok(),
-            log_format: None,
-            log_file: None,
-            log_file_size: None,
-            log_file_count: None,
-            main_class: None,
-        }),
-        Err(why) => {
-            eprintln!("oxkeeper container: {why}");
-            EXIT_BAD_CONFIG
-        }
-    }
-}
-
-/// Makes the files that are missing; where zoo.cfg is.
-fn prepare(folders: &Folders) -> Result<PathBuf, String> {
-    let all: BTreeMap<String, String> = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect();
-    let read = |path: &str| fs::read_to_string(path).map_err(|e| format!("{path}: {e}"));
-    let variables = Variables { all: &all, read: &read };
-    for folder in [Some(&folders.data), folders.data_log.as_ref()].into_iter().flatten() {
-        fs::create_dir_all(folder).map_err(|e| unwritable(folder, &e))?;
-    }
-    let config = folders.conf.join("zoo.cfg");
-    if !config.exists() {
-        let mut text = format!("dataDir={}\n", folders.data.display());
-        if let Some(folder) = &folders.data_log {
-            text.push_str(&format!("dataLogDir={}\n", folder.display()));
-        }
-        if let Some(logins) = jaas(&variables)? {
-            let path = folders.conf.join("zoo_jaas.conf");
-            make(&path, &logins)?;
-            text.push_str(&format!("java.security.auth.login.config={}\n", path.display()));
-        }
-        make(&config, &(text + &zoo_cfg(&variables, folders.image)?))?;
-    }
-    let id = folders.data.join("myid");
-    if !id.exists() {
-        let servers = fs::read_to_string(&config).map_err(|e| format!("{}: {e}", config.display()))?;
-        make(&id, &(my_id(&variables, &servers)? + "\n"))?;
-    }
-    Ok(config)
-}
-
-/// Makes a file that is not there, for this user alone.
-fn make(path: &Path, text: &str) -> Result<(), String> {
-    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-    match file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all())) {
-        Err(e) if e.kind() == ErrorKind::AlreadyExists => Ok(()),
-        done => done.map_err(|e| unwritable(path, &e)),
-    }
-}
-
-fn unwritable(path: &Path, why: &std::io::Error) -> String {
-    let user = rustix::process::geteuid().as_raw();
-    format!(
-        "{}: {why}; mount a volume there that user {user} may write, or start as its owner",
-        path.display()
-    )
-}
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,172 @@
+//! Creates the files that a container lacks, and warns where existing files contradict its variables.
+//!
+//! # Invariants
+//!
+//! * An existing zoo.cfg, JAAS file or myid is never changed.
+//! * Files are created for this user alone, since they may contain passwords.
+
+use std::collections::BTreeMap;
+use std::fs::{self, OpenOptions};
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use super::environment::{jaas, zoo_cfg};
+use super::layout::{Image, Layout, Volumes};
+use super::members::Members;
+use super::report::{SetupError, Warning};
+use super::variables::Variables;
+use crate::config::properties::parse_properties;
+
+/// The name of the generated JAAS file, as in Bitnami's image.
+pub const JAAS_FILE: &str = "zoo_jaas.conf";
+pub const JAAS_PROPERTY: &str = "java.security.auth.login.config";
+const BITNAMI_CONFIG: &str = "/opt/bitnami/zookeeper/conf/zoo.cfg";
+
+/// The directory of the generated files.
+pub fn config_directory(variables: &Variables) -> Result<PathBuf, SetupError> {
+    Ok(variables.text("ZOO_CONF_DIR")?.unwrap_or_else(|| "/conf".to_owned()).into())
+}
+
+/// Prepares the start of a server from `config`. Only the default zoo.cfg is generated if it is missing.
+pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Result<(), SetupError> {
+    let directory = config_directory(variables)?;
+    let layout = volumes.layout(variables)?;
+    let is_default = config == directory.join("zoo.cfg");
+    if is_default {
+        warn_of_unused_configs(config, variables)?;
+    }
+    if config.exists() {
+        compare(config, &directory, variables, layout.image);
+    } else if is_default {
+        generate(config, &directory, variables, &layout)?;
+    }
+    // The server reports a configuration that is missing, unreadable or without dataDir.
+    let mut keys = read_keys(config);
+    if let Some(dynamic) = keys.get("dynamicConfigFile") {
+        keys.extend(read_keys(Path::new(dynamic)));
+    }
+    let Some(data) = keys.get("dataDir").filter(|data| !data.is_empty()).map(Path::new) else {
+        return Ok(());
+    };
+    if volumes.is_outside_bitnami_volume(data) {
+        variables.warn(Warning::DataOutsideVolume { data: data.to_owned() });
+    }
+    // Other directories are left to the server, which obeys datadir.autocreate.
+    if data == layout.data {
+        create_directory(data)?;
+    } else if !data.is_dir() {
+        return Ok(());
+    }
+    prepare_id(&data.join("myid"), &Members::of(&keys), variables)
+}
+
+fn generate(
+    config: &Path,
+    directory: &Path,
+    variables: &Variables,
+    layout: &Layout,
+) -> Result<(), SetupError> {
+    // Everything that can fail comes before the first file, which a later start would take as it is.
+    let settings = zoo_cfg(variables, layout.image)?;
+    let users = jaas(variables)?;
+    create_directory(&layout.data)?;
+    let mut text = format!("dataDir={}\n", layout.data.display());
+    if let Some(logs) = &layout.data_log {
+        create_directory(logs)?;
+        text.push_str(&format!("dataLogDir={}\n", logs.display()));
+    }
+    create_directory(directory)?;
+    if let Some(users) = users {
+        let path = directory.join(JAAS_FILE);
+        create_file(&path, &users)?;
+        compare_users(&path, &users, variables);
+        text.push_str(&format!("{JAAS_PROPERTY}={}\n", path.display()));
+    }
+    if variables.is_enabled("ZOO_ENABLE_AUTH")? && !layout.data.join("version-2").exists() {
+        variables.warn(Warning::OpenRoot);
+    }
+    create_file(config, &(text + &settings))
+}
+
+/// Warns of variables that an existing configuration overrules. `/conf` is a volume here, unlike in the other
+/// images, so a generated file can outlive the variables that it was generated from.
+fn compare(config: &Path, directory: &Path, variables: &Variables, image: Image) {
+    // The variables are not needed in this case, so an invalid one must not prevent the start.
+    let keys_of = |variables| zoo_cfg(variables, image).map(|text| parse_keys(text.as_bytes()));
+    let cleared = variables.cleared();
+    if let (Ok(wanted), Ok(defaults)) = (keys_of(variables), keys_of(&cleared)) {
+        let existing = read_keys(config);
+        let is_dynamic = existing.contains_key("dynamicConfigFile");
+        let keys: Vec<String> = wanted
+            .into_iter()
+            .filter(|(key, value)| defaults.get(key) != Some(value) && existing.get(key) != Some(value))
+            .map(|(key, _)| key)
+            // With reconfigEnabled the server itself moves the members to a file of their own.
+            .filter(|key| !(is_dynamic && (key.starts_with("server.") || key == "clientPort")))
+            .collect();
+        if !keys.is_empty() {
+            variables.warn(Warning::KeysNotApplied { config: config.to_owned(), keys });
+        }
+    }
+    if let Ok(Some(users)) = jaas(variables) {
+        compare_users(&directory.join(JAAS_FILE), &users, variables);
+    }
+}
+
+fn compare_users(path: &Path, users: &str, variables: &Variables) {
+    if fs::read_to_string(path).is_ok_and(|existing| existing != users) {
+        variables.warn(Warning::UsersNotApplied { jaas: path.to_owned() });
+    }
+}
+
+/// Warns of a configuration that one of the other images would have used instead of `config`.
+fn warn_of_unused_configs(config: &Path, variables: &Variables) -> Result<(), SetupError> {
+    let mut named = config.to_owned();
+    if let Some(directory) = variables.text("ZOOCFGDIR")? {
+        named = Path::new(&directory).join("zoo.cfg");
+    }
+    if let Some(name) = variables.text("ZOOCFG")? {
+        named.set_file_name(name);
+    }
+    for path in [named, PathBuf::from(BITNAMI_CONFIG)] {
+        if path != config && path.exists() {
+            variables.warn(Warning::UnusedConfig { path });
+        }
+    }
+    Ok(())
+}
+
+fn prepare_id(path: &Path, members: &Members, variables: &Variables) -> Result<(), SetupError> {
+    if !path.exists() {
+        return create_file(path, &format!("{}\n", members.own_id_or_default(variables)?));
+    }
+    let existing = fs::read_to_string(path).ok().and_then(|text| text.trim().parse::<u64>().ok());
+    if let (Some(existing), Ok(Some(expected))) = (existing, members.own_id(variables))
+        && existing != expected
+    {
+        variables.warn(Warning::OtherServerId { path: path.to_owned(), expected });
+    }
+    Ok(())
+}
+
+pub fn read_keys(path: &Path) -> BTreeMap<String, String> {
+    parse_keys(&fs::read(path).unwrap_or_default())
+}
+
+fn parse_keys(bytes: &[u8]) -> BTreeMap<String, String> {
+    parse_properties(bytes).unwrap_or_default().into_iter().map(|entry| (entry.key, entry.value)).collect()
+}
+
+fn create_directory(path: &Path) -> Result<(), SetupError> {
+    fs::create_dir_all(path).map_err(|cause| SetupError::Unwritable { path: path.to_owned(), cause })
+}
+
+/// Creates a file unless it exists.
+fn create_file(path: &Path, text: &str) -> Result<(), SetupError> {
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
+    match file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all())) {
+        Err(cause) if cause.kind() == ErrorKind::AlreadyExists => Ok(()),
+        done => done.map_err(|cause| SetupError::Unwritable { path: path.to_owned(), cause }),
+    }
+}

@@ -1,0 +1,123 @@
+//! Reads the values of a container's variables in the forms that people write.
+//!
+//! Docker's `--env-file` and the list form of Compose's `environment` pass quotes on as part of the value.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+
+use super::report::{SetupError, Warning};
+use crate::config::finding::clip;
+use crate::config::shell::unquote;
+
+/// The variables of a container, and the warnings that arose from them.
+pub struct Variables {
+    values: BTreeMap<String, String>,
+    read_file: fn(&str) -> io::Result<String>,
+    warnings: RefCell<Vec<Warning>>,
+}
+
+impl Variables {
+    /// `read_file` reads the file that a variable with the suffix `_FILE` names.
+    pub fn new(values: BTreeMap<String, String>, read_file: fn(&str) -> io::Result<String>) -> Self {
+        Variables { values, read_file, warnings: RefCell::default() }
+    }
+
+    pub fn of_process() -> Self {
+        let values = std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+        Variables::new(values.collect(), |path| std::fs::read_to_string(path))
+    }
+
+    /// The same source of files, without any variable.
+    pub fn cleared(&self) -> Self {
+        Variables::new(BTreeMap::new(), self.read_file)
+    }
+
+    /// The names that start with `prefix`, without it, and their unchanged values.
+    pub fn with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.values.iter().filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value.as_str())))
+    }
+
+    /// The unchanged value. As in Bitnami's image, `<name>_FILE` takes precedence and an empty value counts as unset.
+    pub fn raw(&self, name: &str) -> Result<Option<String>, SetupError> {
+        let set = |name: &str| self.values.get(name).filter(|value| !value.is_empty());
+        let direct = set(name).cloned();
+        let Some(path) = set(&format!("{name}_FILE")).map(|path| unquote(path)) else { return Ok(direct) };
+        match (self.read_file)(path) {
+            Ok(text) => {
+                Ok(Some(text.trim_end_matches(['\n', '\r']).to_owned()).filter(|text| !text.is_empty()))
+            }
+            Err(_) if direct.is_some() => {
+                self.warn(Warning::UnreadableVariable { variable: name.to_owned() });
+                Ok(direct)
+            }
+            Err(cause) => Err(SetupError::UnreadableVariable {
+                variable: name.to_owned(),
+                path: path.to_owned(),
+                cause,
+            }),
+        }
+    }
+
+    /// A password. Quotes and spaces may be part of it, so they are kept.
+    pub fn secret(&self, name: &str) -> Result<Option<String>, SetupError> {
+        self.raw(name)?.map(|value| one_line(name, value.trim_end_matches(['\n', '\r']))).transpose()
+    }
+
+    /// A value that may span lines, without the quotes around it.
+    pub fn list(&self, name: &str) -> Result<String, SetupError> {
+        Ok(self.raw(name)?.map(|value| unquote(&value).to_owned()).unwrap_or_default())
+    }
+
+    /// A value of one line, without the quotes around it.
+    pub fn text(&self, name: &str) -> Result<Option<String>, SetupError> {
+        let value = self.list(name)?;
+        Ok(Some(one_line(name, &value)?).filter(|value| !value.is_empty()))
+    }
+
+    /// A yes or no. Any other word is an error: taking it for "no" could switch off authentication or TLS.
+    pub fn boolean(&self, name: &'static str) -> Result<Option<bool>, SetupError> {
+        let Some(value) = self.text(name)? else { return Ok(None) };
+        match value.to_ascii_lowercase().as_str() {
+            "yes" | "y" | "true" | "on" | "1" => Ok(Some(true)),
+            "no" | "n" | "false" | "off" | "0" => Ok(Some(false)),
+            _ => Err(SetupError::NotBoolean { variable: name, value: clip(&value) }),
+        }
+    }
+
+    pub fn is_enabled(&self, name: &'static str) -> Result<bool, SetupError> {
+        Ok(self.boolean(name)? == Some(true))
+    }
+
+    /// JVM flags. Quotes around several flags are removed, since they would turn them into a single flag.
+    pub fn flags(&self, name: &str) -> Result<Option<String>, SetupError> {
+        Ok(self.raw(name)?.map(|value| {
+            let inner = unquote(&value);
+            if inner.split_whitespace().skip(1).any(|word| word.starts_with('-')) {
+                inner.to_owned()
+            } else {
+                value
+            }
+        }))
+    }
+
+    pub fn warn(&self, warning: Warning) {
+        let mut warnings = self.warnings.borrow_mut();
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    }
+
+    pub fn into_warnings(self) -> Vec<Warning> {
+        self.warnings.into_inner()
+    }
+}
+
+/// Refuses a value that would add a line to a generated file.
+pub fn one_line(name: &str, value: &str) -> Result<String, SetupError> {
+    if value.contains(['\n', '\r']) {
+        return Err(SetupError::LineBreak { variable: name.to_owned() });
+    }
+    Ok(value.to_owned())
+}
