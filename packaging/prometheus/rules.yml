@@ -240,6 +240,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses requests that are over limit.{{ $labels.limit }}: its log names who"
+      - alert: OxkeeperLimitDelays
+        expr: increase(oxkeeper_limit_delayed[5m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps slowing down a client that is over limit.{{ $labels.limit }}: its log names the client"
       - alert: OxkeeperNearMaxBuffer
         expr: >
           oxkeeper_largest_data_bytes / ignoring (path) group_left oxkeeper_max_buffer_bytes >= 0.8
