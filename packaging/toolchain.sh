@@ -56,6 +56,6 @@ install_toolchain() {
     conda_prefix "${compilers##*/}" "rust=$RUST" "rust-std-$RUST_TARGET=$RUST" \
         "gcc_impl_$CONDA_PLATFORM=$GCC" "sysroot_$CONDA_PLATFORM=$GLIBC" || return 1
     # conda's GCC would write its own directory into the RPATH of every program that it links.
-    sed -i -E 's# -rpath [^ }]+##g' "$compilers/lib/gcc/$TRIPLE/$GCC/specs"
+    sed -i 's#%{!static:-rpath [^}]*}##' "$compilers/lib/gcc/$TRIPLE/$GCC/specs"
     kerberos_libraries "$KRB5" && conda_prefix "${packagers##*/}" "rpm-tools=$RPM_TOOLS"
 }
