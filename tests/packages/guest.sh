@@ -39,7 +39,8 @@ every_word_is_answered() {
     local word answer
     for word in $WORDS; do
         answer=$(send 2181 "$word" && echo .)
-        [[ $answer = ?*. && $answer != *'not executed'* ]] || { echo "$word: $answer"; return 1; }
+        # hash prints nothing until the server has recorded a digest, which it does every 128 transactions.
+        [[ ($answer = ?*. || $word$answer = hash.) && $answer != *'not executed'* ]] || { echo "$word: $answer"; return 1; }
     done
     # stmk is followed by a mask of eight bytes.
     send 2181 'stmk\0\0\0\0\0\0\01\062' | grep -x 306 && same_process

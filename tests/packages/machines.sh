@@ -63,6 +63,8 @@ X
 
 boot() { # boot RELEASE
     local options="console=$CONSOLE quiet panic=-1 rdinit=/lib/systemd/systemd systemd.unit=test.service"
+    # On a busy host, the kernel's check of its timer fails under emulation.
+    options+=' no_timer_check'
     cat "$guest/root.cpio" "$work/files.cpio" > "$work/initrd"
     timeout 2400 "${QEMU[@]}" -accel tcg -m 2048 -nic none -nographic -no-reboot -kernel "$guest/kernel" \
         -initrd "$work/initrd" -append "$options systemd.firstboot=off systemd.show_status=false" < /dev/null |
