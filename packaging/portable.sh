@@ -55,7 +55,8 @@ check_portable() { # check_portable BINARY
         die "the binary needs libraries that not every system has: $found"
     found=$(readelf_of_toolchain --dynamic "$1" | grep -E 'RPATH|RUNPATH') &&
         die "the binary has a library search path: $found"
-    found=$(readelf_of_toolchain --dyn-syms "$1" | grep -E ' (EVP|OSSL|OPENSSL|CRYPTO)_') &&
+    # OPENSSL_memory_* are optional allocator hooks of AWS-LC, which no library of the system defines.
+    found=$(readelf_of_toolchain --dyn-syms "$1" | grep -E ' (EVP|OSSL|OPENSSL|CRYPTO)_' | grep -v 'UND OPENSSL_memory_') &&
         die "the binary shares OpenSSL symbols with the system's libraries: $found"
     found=$(grep -aoF -e "$TOOLCHAINS" -e "$PWD/" "$1" | sort -u | grep .) &&
         die "the binary contains paths of the build machine: $found"

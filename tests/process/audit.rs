@@ -40,6 +40,8 @@ fn records(log: &str, mark: &str) -> Vec<String> {
     let mut sessions: Vec<String> = Vec::new();
     let mut out = Vec::new();
     for record in log.lines().filter_map(|line| line.split_once(mark)).map(|(_, record)| record) {
+        // These records name the server's own account, which differs between the two servers.
+        let by_server = record.contains("operation=server") || record.contains("operation=ephemeral");
         let fields: Vec<String> = record
             .split('\t')
             .map(|field| match field.strip_prefix("session=") {
@@ -50,10 +52,7 @@ fn records(log: &str, mark: &str) -> Vec<String> {
                     });
                     format!("session={at}")
                 }
-                // The two servers may run as different users.
-                None if field.starts_with("user=") && record.contains("operation=server") => {
-                    "user".to_owned()
-                }
+                None if field.starts_with("user=") && by_server => "user".to_owned(),
                 None => field.to_owned(),
             })
             .collect();
