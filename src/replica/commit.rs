@@ -18,7 +18,7 @@ use super::conn::Phase;
 use super::long_answer::{self, LongAnswer};
 use super::node::Node;
 use super::observe::{Applied, Event, Round, SessionEvent, Work};
-use super::pipeline::{Confirmed, Entry, Pending, Request, Source};
+use super::pipeline::{Entry, Pending, Request, Source};
 use super::read::{self};
 use super::reply;
 use super::role_state::RoleState;
@@ -299,12 +299,7 @@ impl Node {
                 self.applied.answered += 1;
                 self.touch(&origin.conn);
             }
-            Source::Confirms(Confirmed::Here(request)) => self.read(shared, store, *request, now),
-            Source::Confirms(Confirmed::Link(link)) => {
-                if let RoleState::Leading(leading) = &mut self.role {
-                    leading.ask_sync(link);
-                }
-            }
+            Source::Confirms(request) => self.read(shared, store, *request, now),
             Source::Own | Source::Elsewhere | Source::Queued => {}
         }
         let reads = self.applied.round.reads;
@@ -332,7 +327,7 @@ impl Node {
     pub(super) fn forget_source(&mut self, source: Source) {
         match source {
             Source::Client(origin) => self.finish_flight(&origin.conn),
-            Source::Confirms(Confirmed::Here(request)) => self.finish_flight(&request.conn),
+            Source::Confirms(request) => self.finish_flight(&request.conn),
             _ => {}
         }
     }

@@ -13,7 +13,7 @@ use super::admission_queue::{Admitting, Deferred};
 use super::admit::{Admitted, Standing};
 use super::leader_sessions::Owner;
 use super::node::Node;
-use super::pipeline::{Confirmed, Source};
+use super::pipeline::Source;
 use super::role_state::RoleState;
 use crate::auth::Identities;
 use crate::auth::rules::{Rule, rule};
@@ -22,7 +22,7 @@ use crate::jute::Reader;
 use crate::peer::{Forwarded, Revalidation, Touch};
 use crate::proto::OpCode;
 use crate::txn::{Txn, kind};
-use crate::types::{Id, LinkId, Now, ServerId, SessionId, mutant};
+use crate::types::{Id, LinkId, Now, ServerId, SessionId, Zxid, mutant};
 
 impl Node {
     /// Reconfigurations are checked against this from now on.
@@ -42,13 +42,11 @@ impl Node {
     }
 
     pub(super) fn admit_forwarded(&mut self, link: LinkId, request: Forwarded, auth: Vec<Id>, now: Now) {
-        let confirms = self.confirms_syncs();
         let RoleState::Leading(leading) = &mut self.role else { return };
         let Forwarded { session, cxid, op, record } = request;
         let op = OpCode::from_number(op);
         match op {
-            Some(OpCode::Sync) if confirms => self.confirm(Confirmed::Link(link), now),
-            Some(OpCode::Sync) => leading.ask_sync(link),
+            Some(OpCode::Sync) => self.admit_sync(link, now),
             Some(OpCode::CreateSession) => self.open_forwarded(link, session, cxid, &record, now),
             Some(OpCode::CloseSession) => self.close_session(session, cxid, Source::Elsewhere, None, now),
             _ => {
@@ -101,8 +99,23 @@ impl Node {
         }
     }
 
-    /// Links whose syncs are to be answered behind everything that is proposed now, in order.
-    pub fn take_syncs(&mut self, into: &mut Vec<LinkId>) {
+    /// Fixes the place of a learner's sync among the transactions.
+    fn admit_sync(&mut self, link: LinkId, now: Now) {
+        if self.confirms_syncs() {
+            // The sync follows the commit of this transaction, which proves that a quorum still follows this leader.
+            self.propose_empty(now);
+        }
+        let after = self.last_proposed();
+        // When the epoch has no zxid left, requests are dropped, and a sync must not overtake them.
+        if let RoleState::Leading(leading) = &mut self.role
+            && !leading.is_used_up()
+        {
+            leading.ask_sync(link, after);
+        }
+    }
+
+    /// The syncs of learners since the last call, in order, each with the transaction whose commit it must follow.
+    pub fn take_syncs(&mut self, into: &mut Vec<(LinkId, Zxid)>) {
         if let RoleState::Leading(leading) = &mut self.role {
             into.append(&mut leading.syncs);
         }

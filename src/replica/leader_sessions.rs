@@ -8,7 +8,7 @@ use super::admit::Standing;
 use crate::limits::LEADER_ENDED_SESSIONS;
 use crate::peer::Revalidation;
 use crate::session::{Silence, Tracker};
-use crate::types::{Instant, LinkId, ServerId, SessionId, mutant};
+use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// Where a session's client is.
@@ -32,8 +32,8 @@ pub(super) struct LeaderSessions {
     pub epoch: u32,
     /// When each learner told last which of its sessions were heard.
     pub told: HashMap<ServerId, Instant>,
-    /// Links with a sync to answer, in order.
-    pub syncs: Vec<LinkId>,
+    /// Links with a sync to answer, in order, each with the last transaction that was admitted before it.
+    pub syncs: Vec<(LinkId, Zxid)>,
     /// Answers to learners whose clients want their sessions back, in order.
     pub revalidations: Vec<(LinkId, Revalidation)>,
     /// The last zxid of the epoch is handed out.
@@ -90,9 +90,9 @@ impl LeaderSessions {
         self.ended.contains(&session) && !mutant::on("ended-session-writes")
     }
 
-    /// A sync of this link is to be answered behind everything that is proposed.
-    pub fn ask_sync(&mut self, link: LinkId) {
-        self.syncs.push(link);
+    /// A sync of this link is to be answered directly after the commit of `after`.
+    pub fn ask_sync(&mut self, link: LinkId, after: Zxid) {
+        self.syncs.push((link, after));
     }
 
     /// No zxid is left.

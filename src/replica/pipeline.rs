@@ -17,7 +17,7 @@ use crate::limits::CHANGES_KEPT;
 use crate::proto::OpCode;
 use crate::txn::{Record, Txn, TxnHeader, UnreadParts};
 use crate::types::stages::StageTimes;
-use crate::types::{Instant, LinkId, SessionId, Zxid};
+use crate::types::{Instant, SessionId, Zxid};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -107,17 +107,8 @@ pub(super) enum Source {
     /// A client of this member, by way of the leader: who it is stands at the head of the queue
     /// of its session when the transaction is applied.
     Queued,
-    /// Nobody: its commit tells that this leader still leads, for a sync.
-    Confirms(Confirmed),
-}
-
-/// Whose sync a quorum confirms.
-#[derive(Debug)]
-pub(super) enum Confirmed {
-    /// A client's of this member.
-    Here(Box<Request>),
-    /// A learner's.
-    Link(LinkId),
+    /// Nobody: its commit tells that this leader still leads, for the sync of a client of this member.
+    Confirms(Box<Request>),
 }
 
 /// A transaction that is logged and not yet applied.
@@ -270,7 +261,7 @@ impl Pipeline {
                 Entry::Txn(mut pending) => {
                     match std::mem::replace(&mut pending.source, Source::Elsewhere) {
                         Source::Client(origin) => conns.push(origin.conn),
-                        Source::Confirms(Confirmed::Here(request)) => conns.push(request.conn),
+                        Source::Confirms(request) => conns.push(request.conn),
                         _ => {}
                     }
                     self.entries.push_back(Entry::Txn(pending));

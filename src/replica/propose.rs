@@ -14,7 +14,7 @@ use super::input::StorageState;
 use super::leader_sessions::Owner;
 use super::node::Node;
 use super::observe::{Event, Work};
-use super::pipeline::{Asked, Confirmed, Entry, Origin, Pending, Request, Source};
+use super::pipeline::{Asked, Entry, Origin, Pending, Request, Source};
 use super::role_state::RoleState;
 use crate::auth::Identities;
 use crate::error::Code;
@@ -35,7 +35,7 @@ impl Node {
                 if is_closing(&request.conn) {
                     self.queue(Entry::Refused(request, Code::SessionExpired), now);
                 } else if op == OpCode::Sync && self.confirms_syncs() {
-                    self.confirm(Confirmed::Here(Box::new(request)), now);
+                    self.confirm(request, now);
                 } else {
                     self.queue(Entry::Read(request), now);
                 }
@@ -170,14 +170,9 @@ impl Node {
 
     /// A transaction that changes nothing: its commit is the quorum's word that this server leads.
     /// It is nobody's, so that no learner takes it for the answer to a request.
-    pub(super) fn confirm(&mut self, whose: Confirmed, now: Now) {
-        let Some(zxid) = self.next_zxid() else {
-            if let Confirmed::Here(request) = whose {
-                self.finish_flight(&request.conn);
-            }
-            return;
-        };
-        self.propose(empty(zxid, now), Source::Confirms(whose), None, now);
+    fn confirm(&mut self, request: Request, now: Now) {
+        let Some(zxid) = self.next_zxid() else { return self.finish_flight(&request.conn) };
+        self.propose(empty(zxid, now), Source::Confirms(Box::new(request)), None, now);
     }
 
     /// A transaction that only takes a zxid.

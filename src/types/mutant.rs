@@ -82,6 +82,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("unlogged-before-uptodate", "what comes between NEWLEADER and UPTODATE is not logged (ZOOKEEPER-1319)"),
     ("sync-failure-ignored", "a failed sync of the log is taken for done (fsyncgate)"),
     ("sync-unconfirmed", "a sync is answered without a quorum (ZOOKEEPER-2136)"),
+    ("sync-after-later-commits", "SYNC is sent after all commits that one acknowledgement completes"),
+    ("sync-after-later-proposals", "a sync waits for writes that were admitted after it in the same step"),
     ("cut-keeps-snapshots", "a truncation leaves later snapshots (ZOOKEEPER-4837)"),
     ("lagging-server-taken", "a client is taken that has seen more"),
     ("upgrade-untold", "the ensemble is not told that a local session is its own now (ZOOKEEPER-1208)"),

@@ -160,6 +160,15 @@ pub fn calm(plan: &mut Plan) {
     plan.shape.observers = plan.shape.observers.max(1);
 }
 
+/// Clients keep many requests in flight, so that one acknowledgement commits several, and one step admits several.
+fn pipelined(plan: &mut Plan) {
+    calm(plan);
+    small_steps(plan);
+    (plan.shape.clients, plan.shape.depth, plan.shape.think) = (5, 4, 2 * MS);
+    plan.shape.sync = 10 * MS;
+    plan.length = 5 * SECOND;
+}
+
 /// Whatever a history that is not everybody's breaks first.
 const HISTORY: &[&str] = &["I1", "I2", "I4", "I5", "I6", "I7", "I8", "I9", "I15"];
 
@@ -351,6 +360,10 @@ pub const ALL: &[Scenario] = &[
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
     row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 11)
         .shaped(two_sites),
+    row("a commit overtakes the answer to an earlier sync", "sync-after-later-commits", &["I11"], 0)
+        .shaped(pipelined),
+    row("a sync waits for writes that were admitted after it", "sync-after-later-proposals", &["I11"], 0)
+        .shaped(pipelined),
     row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 36),
     row(
         "ZOOKEEPER-1863: a read overtakes a write of its session on a follower",

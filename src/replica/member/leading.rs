@@ -128,8 +128,9 @@ impl Member {
                 self.outbox.disk(DiskOp::Append(proposal));
             }
         }
-        for link in self.syncs.drain(..) {
-            leader.sync(link);
+        // One step may admit many queued requests, so a sync need not follow the last of these proposals.
+        for (link, after) in self.syncs.drain(..) {
+            leader.sync(link, after);
         }
         for (link, word) in self.revalidations.drain(..) {
             leader.revalidated(link, word);

@@ -124,7 +124,7 @@ pub struct Member {
     /// Sessions that learners heard of, and that the node does not know of yet.
     touched: VecDeque<(ServerId, Vec<Touch>)>,
     appends: Vec<Proposal>,
-    syncs: Vec<LinkId>,
+    syncs: Vec<(LinkId, Zxid)>,
     revalidations: Vec<(LinkId, Revalidation)>,
     to_leader: Vec<ToLeader>,
 }

@@ -63,10 +63,11 @@ impl Ensemble {
             self.down[1..].iter_mut().for_each(|link| link.push_back(Down::Propose(proposal.clone())));
         }
         self.members[0].node.take_syncs(&mut syncs);
-        for link in syncs {
-            match self.open.back() {
-                Some(zxid) => self.syncs.push((*zxid, link)),
-                None => self.down[link.0 as usize].push_back(Down::Sync),
+        for (link, after) in syncs {
+            if self.open.contains(&after) {
+                self.syncs.push((after, link));
+            } else {
+                self.down[link.0 as usize].push_back(Down::Sync);
             }
         }
         let mut words = Vec::new();

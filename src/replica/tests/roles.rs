@@ -290,6 +290,22 @@ fn a_sync_that_a_quorum_confirms_is_answered_behind_a_commit_of_its_own() {
     e.assert_equal();
 }
 
+#[test]
+fn a_confirmed_sync_of_a_learner_does_not_wait_for_later_writes() {
+    let mut e = Ensemble::new(2, |c| c.linearizable_sync = true);
+    let syncer = e.connect(1);
+    let writer = e.connect(1);
+    e.send(1, &syncer, 1, OpCode::Sync, &Request::Sync { path: "/".into() });
+    e.send(1, &writer, 1, OpCode::Create, &create("/later", 0));
+    while e.up(1) {}
+    while e.down(1) {}
+    assert_eq!(e.headers(1, &syncer), vec![], "no quorum has confirmed the leader yet");
+    e.commit();
+    while e.down(1) {}
+    assert_eq!(e.headers(1, &syncer), vec![(1, 0)]);
+    assert_eq!(e.headers(1, &writer), vec![]);
+}
+
 /// A transaction whose digest is not what it makes of the tree.
 fn lie(zxid: Zxid) -> Proposal {
     let header = TxnHeader { client_id: 1, cxid: 1, zxid, time: 1, kind: kind::CREATE };

@@ -1,10 +1,13 @@
-//! The leader's broadcast: proposals, acknowledgements, commits; syncs, pings and requests of learners.
+//! The broadcast phase of a leader: proposals, acknowledgements, commits, and the syncs and requests of learners.
 //!
 //! # Invariants
 //!
-//! * Commits leave in the order of the zxids, each to every learner whose stream has begun.
-//! * A learner that acknowledges something that was never proposed is cut off.
-//! * A sync is answered after everything that was proposed before it is committed, in the order of asking.
+//! * Commits are sent in zxid order, each to every learner whose stream has begun.
+//! * On every link, answers leave in the order of the requests. The answer to a write is its COMMIT or INFORM, and the
+//!   answer to a sync is a SYNC packet. A ZooKeeper learner matches each answer against the oldest request that it
+//!   forwarded. If a COMMIT overtakes a SYNC, that learner takes the write for another member's, and then waits for
+//!   its commit for ever.
+//! * A learner that acknowledges a transaction that was never proposed is disconnected.
 
 use super::peers::{Peer, Stage as At};
 use super::{Leader, LeaderOutput, Outstanding, Stage};
@@ -20,8 +23,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Leader {
-    /// Proposes the next transaction. If that is true the caller appends it to the own log; if not
-    /// it must not exist: the leader does not lead, or not any more.
+    /// Proposes the next transaction. On `true` the caller appends it to the local log. On `false` this member does
+    /// not lead (any more), and the caller must drop the transaction.
     pub fn propose(&mut self, proposal: &Proposal, now: Instant) -> bool {
         if self.stage != Stage::Serving || self.has_passed_baton() {
             return false;
@@ -63,22 +66,36 @@ impl Leader {
         true
     }
 
-    /// A learner asks for a sync: SYNC follows everything that is proposed now.
-    pub fn sync(&mut self, link: LinkId) {
-        if self.outstanding.is_empty() {
+    /// Answers a learner's sync directly after the commit of `after`, the last transaction that was admitted before it.
+    ///
+    /// The caller passes syncs in the order of their admission, and before it polls for output again. If `after` was
+    /// never proposed, because the leadership is ending, the sync is never answered, just like that transaction.
+    pub fn sync(&mut self, link: LinkId, after: Zxid) {
+        let committed = self.window.end();
+        invariant!(committed <= after, "{committed} is committed before a sync that follows {after}");
+        let after = if mutant::on("sync-after-later-proposals") { self.proposed } else { after };
+        self.syncs.push_back((after, link));
+        self.answer_syncs();
+    }
+
+    /// Answers the syncs for which every earlier transaction is committed.
+    fn answer_syncs(&mut self) {
+        while let Some((after, link)) = self.syncs.front().copied()
+            && after <= self.proposed
+            && self.outstanding.front().is_none_or(|oldest| oldest.proposal.zxid > after)
+        {
+            self.syncs.pop_front();
             self.send(link, Packet::bare(PacketKind::Sync, Zxid::ZERO));
-        } else {
-            self.syncs.push_back((self.proposed, link));
         }
     }
 
-    /// What a learner sends once it acknowledged NEWLEADER.
+    /// Handles a packet of a learner that has acknowledged NEWLEADER.
     pub(super) fn hear_learner(&mut self, link: LinkId, packet: Packet, now: Instant) -> Result<(), String> {
         let Some(Peer { server, observer, .. }) = self.peers.get(link).cloned() else { return Ok(()) };
         let data = packet.data.unwrap_or_default();
         let bad = |e: crate::peer::BadPacket| e.to_string();
         match packet.kind {
-            // The second acknowledgement of NEWLEADER, after UPTODATE; observers acknowledge nothing else.
+            // A learner acknowledges NEWLEADER a second time, after UPTODATE. An observer's word never counts.
             PacketKind::Ack if packet.zxid.counter() == 0 || observer => {}
             PacketKind::Ack if packet.zxid > self.proposed && !self.is_baton(link, packet.zxid) => {
                 return Err(format!("it acknowledges {}, which was never proposed", packet.zxid));
@@ -114,7 +131,12 @@ impl Leader {
         Ok(())
     }
 
-    /// Commits what a quorum holds, in order.
+    /// Commits the outstanding proposals that a quorum has synced to disk, oldest first.
+    ///
+    /// This is ZAB's commit rule. Any two quorums share a member, and a new leader must have the most recent history of
+    /// a quorum. A transaction that is durable on a quorum is therefore in the history of every later leader, and may be
+    /// shown to clients. Every outstanding proposal is of this leader's epoch: earlier ones were committed as a whole
+    /// when a quorum acknowledged NEWLEADER.
     pub(super) fn commit_ready(&mut self) {
         let before = self.window.end();
         let mut leads_on = true;
@@ -122,8 +144,12 @@ impl Leader {
             && let Some(head) = self.outstanding.front()
             && self.held_until(head).is_none()
         {
+            // A proposal needs a quorum of each configuration that counted when it was made. While a reconfiguration
+            // is pending these are two, because the next leader may be elected by either.
             let quorums = head.quorums.clone();
             let Some(upto) = self.agreed(&quorums).filter(|upto| *upto >= head.proposal.zxid) else { break };
+            // `upto` is valid only for proposals with the same configurations. Only the oldest proposal is ever
+            // committed, so there are no gaps, even if a later one has its quorum first.
             while leads_on
                 && let Some(next) = self.outstanding.front()
                 && next.proposal.zxid <= upto
@@ -132,7 +158,15 @@ impl Leader {
                 && let Some(next) = self.outstanding.pop_front()
             {
                 leads_on = self.commit(next);
+                // One acknowledgement often commits several proposals. A sync that was admitted between two of them
+                // must be answered between their commits.
+                if !mutant::on("sync-after-later-commits") {
+                    self.answer_syncs();
+                }
             }
+        }
+        if mutant::on("sync-after-later-commits") {
+            self.answer_syncs();
         }
         self.flow.held_until = self.outstanding.front().and_then(|head| self.held_until(head));
         let end = self.window.end();
@@ -142,22 +176,22 @@ impl Leader {
         if !leads_on {
             return self.step_down("the new configuration gives the leadership to another member");
         }
-        while let Some((after, link)) = self.syncs.front().copied()
-            && after <= end
-        {
-            self.syncs.pop_front();
-            self.send(link, Packet::bare(PacketKind::Sync, Zxid::ZERO));
-        }
         for link in self.peers.behind() {
             self.catch_up(link);
         }
         self.hand_over_advance();
     }
 
-    /// The last zxid that a quorum holds durably.
+    /// The highest zxid that is durable on a quorum.
+    ///
+    /// A member logs proposals in order, so its acknowledgement of one covers all earlier ones. Members are added from
+    /// the most advanced downwards; the position of the member that completes a quorum is durable on all of them.
     fn agreed(&self, quorums: &Quorums) -> Option<Zxid> {
+        // A follower counts only after it has acknowledged NEWLEADER. Until then its `currentEpoch` is an old one, and
+        // in an election it could lose against a member that lacks the transaction.
         let learners = self.peers.iter().filter(|(_, p)| p.stage >= At::Synced && !p.observer);
         let mut marks: Vec<(Zxid, ServerId)> = learners.map(|(_, p)| (p.acked, p.server)).collect();
+        // The leader counts like any other member: up to where its own log is synced. A quorum need not include it.
         let own = if mutant::on("own-ack-early") { self.proposed } else { *self.own_end().get() };
         marks.push((own, self.config.me));
         marks.sort_unstable_by(|a, b| b.cmp(a));
@@ -171,7 +205,7 @@ impl Leader {
         })
     }
 
-    /// Tells everybody. Does this member lead on?
+    /// Sends a commit to all learners. Returns `false` if it is a reconfiguration that names another leader.
     fn commit(&mut self, entry: Outstanding) -> bool {
         let Outstanding { proposal, activates, .. } = entry;
         let (zxid, last) = (proposal.zxid, self.window.end());
@@ -209,7 +243,7 @@ impl Leader {
         designated.is_none_or(|leader| leader == self.config.me)
     }
 
-    /// A reconfiguration is committed: who leads on?
+    /// Activates the configuration of a committed reconfiguration, and returns its leader.
     fn activate(&mut self, zxid: Zxid) -> ServerId {
         let Some(next) = self.quorums.next().cloned() else { return self.config.me };
         let later: Vec<_> = self.outstanding.iter().map(|o| self.holders(o.proposal.zxid)).collect();
@@ -217,7 +251,7 @@ impl Leader {
         let ensemble = Box::new(next.ensemble().clone());
         self.out.push_back(LeaderOutput::NewConfig { ensemble, active: true, designated: leader });
         self.set_quorums(Quorums::from(next));
-        // Whoever has left may be gone by now: what waits needs the members that are in force.
+        // Removed members may have stopped already, so the remaining proposals need only the new configuration.
         for waiting in &mut self.outstanding {
             waiting.quorums = self.quorums.clone();
         }
@@ -231,7 +265,7 @@ impl Leader {
     }
 }
 
-/// Does this learner's stream go on with what is proposed and committed?
+/// Whether a learner in this stage is sent new proposals and commits.
 fn is_told(stage: At) -> bool {
     if mutant::on("proposals-to-synced-only") { stage >= At::Synced } else { stage >= At::Syncing }
 }

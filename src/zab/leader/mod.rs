@@ -111,7 +111,7 @@ pub struct Leader {
     window: Window,
     outstanding: VecDeque<Outstanding>,
     proposed: Zxid,
-    /// Syncs that wait for everything proposed before them.
+    /// Syncs of learners in the order of their admission, each with the transaction whose commit it follows.
     syncs: VecDeque<(Zxid, LinkId)>,
     /// Members whose epoch is known, and who accepted the new one.
     known: BTreeSet<ServerId>,

@@ -42,7 +42,7 @@ impl Check for Sessions {
             Seen::Heard { who, session } => {
                 self.heard.insert((*who, *session), view.now);
             }
-            Seen::Arrived { who, packet } if view.book.pages[*who].role == ServerRole::Leader => {
+            Seen::Arrived { who, packet, .. } if view.book.pages[*who].role == ServerRole::Leader => {
                 for session in sessions(packet) {
                     self.heard.insert((*who, session), view.now);
                 }

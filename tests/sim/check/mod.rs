@@ -17,6 +17,7 @@ mod i08;
 mod i09;
 mod i10;
 mod i11;
+mod i11_links;
 mod i12;
 mod i13;
 mod i14;
@@ -60,6 +61,8 @@ pub enum Seen<'a> {
     /// A packet leaves.
     Sent {
         who: Who,
+        /// The connection, by a number that is unique in the run.
+        pipe: u64,
         packet: &'a Packet,
         /// The disk, to be looked at now and then.
         disk: &'a MemDisk,
@@ -68,6 +71,8 @@ pub enum Seen<'a> {
     Arrived {
         /// At whom.
         who: Who,
+        /// The connection, by a number that is unique in the run.
+        pipe: u64,
         packet: &'a Packet,
     },
     /// A role changed (the page still has the old one).
@@ -195,6 +200,7 @@ impl Checks {
             Box::new(i09::SameDigest),
             Box::new(i10::Sessions::default()),
             Box::new(i11::ClientOrder::default()),
+            Box::new(i11_links::LinkOrder::default()),
             Box::new(i12::Linearizable),
             Box::new(i13::Watches),
             Box::new(i14::DiskFaults),

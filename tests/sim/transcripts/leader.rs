@@ -10,7 +10,7 @@
 //! * `@0 accepted 5`, `@0 current 5`, `@0 logged 5:1`: the disk
 //! * `@0 found 2 floor 2:7 next 3:1 [dear]`: what the log holds around a learner's end
 //! * `@0 propose 5:1 [voters ...]`: the next transaction, or one with a configuration
-//! * `@0 sync 2`: a learner's sync is to be answered
+//! * `@0 sync 2 5:1`: a learner's sync is to be answered after this transaction
 //!
 //! # Invariants
 //!
@@ -111,7 +111,7 @@ impl Leads {
         let leader = self.leader.as_mut().expect("a leader");
         match first {
             "timer" => leader.timeout(now),
-            "sync" => leader.sync(LinkId(next(words))),
+            "sync" => leader.sync(LinkId(next(words)), next_zxid(words)),
             "propose" => {
                 let zxid = next_zxid(words);
                 let proposal = match words.peek() {

@@ -126,7 +126,7 @@ impl World {
         };
         match item {
             LinkItem::Bytes(bytes) => {
-                self.show(who, peer, &bytes);
+                self.show(who, peer, pipe, &bytes);
                 self.put(pipe, who, Some(bytes.to_vec()));
             }
             LinkItem::Log { after, upto } => {
@@ -148,7 +148,7 @@ impl World {
     }
 
     /// Shows the packets that leave to the checkers.
-    fn show(&mut self, who: Who, to: Who, bytes: &[u8]) {
+    fn show(&mut self, who: Who, to: Who, pipe: u64, bytes: &[u8]) {
         let mut rest = BytesMut::from(bytes);
         while let Ok(Some(packet)) = Packet::decode(&mut rest, PACKET_BYTES) {
             if packet.kind == PacketKind::NewLeader {
@@ -156,7 +156,7 @@ impl World {
             }
             self.say(|| format!("{} -> {}: {:?} {}", id(who), id(to), packet.kind, packet.zxid));
             let disk = self.machines[who].disk.clone();
-            let seen = Seen::Sent { who, packet: &packet, disk: &disk };
+            let seen = Seen::Sent { who, pipe, packet: &packet, disk: &disk };
             match matches!(packet.kind, PacketKind::Ack | PacketKind::AckEpoch) {
                 true => self.see_promise(&seen),
                 false => self.see(&seen),
@@ -279,6 +279,7 @@ impl World {
                 Ok(None) => return,
                 Err(e) => panic!("a packet of our own does not decode: {e:?}"),
             };
+            let pipe = l.pipe;
             let is_commit = |packet: &Packet| packet.kind == PacketKind::Commit;
             let next = || Packet::decode(&mut l.inbox.clone(), PACKET_BYTES).ok().flatten();
             let one_of_many = batches && is_commit(&packet) && next().as_ref().is_some_and(is_commit);
@@ -292,7 +293,7 @@ impl World {
             if packet.kind == PacketKind::LeaderInfo {
                 self.book.pages[who].promised = packet.zxid.epoch();
             }
-            self.see(&Seen::Arrived { who, packet: &packet });
+            self.see(&Seen::Arrived { who, pipe, packet: &packet });
             let now = self.now(who);
             match &mut self.machines[who].process {
                 Some(p) if one_of_many => p.member.handle_commit_of_many(LinkId(link), packet, now),
