@@ -7,21 +7,21 @@
 //! * When the process is out of descriptors or memory, accepting pauses; it never spins.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
-use std::os::fd::OwnedFd;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::net::sockopt;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tracing::{debug, warn};
 
 use super::connection::{Connection, ConnectionLimits};
 use super::registry::Registry;
 use super::secure::{Wire, greet};
 use super::service::{NetEvent, Peer, Service};
+use super::sockets::{Listener, Listening, Sockets};
 use super::task::ConnectionTask;
+use crate::config::settings::IpStack;
 use crate::limits::{ACCEPT_PAUSE_MS, DEFAULT_LISTEN_BACKLOG, OWN_PAUSE_MS, REFUSALS_LOGGED_PER_SECOND};
 use crate::types::Instant;
 
@@ -34,14 +34,14 @@ pub struct ListenAddress {
     pub port: u16,
     /// `clientPortListenBacklog`.
     pub backlog: Option<u32>,
+    /// The IP versions to listen on.
+    pub stack: IpStack,
 }
 
-/// Binds and listens. The error names the address.
-pub fn bind(at: &ListenAddress) -> io::Result<std::net::TcpListener> {
+/// Binds every local address of the host, and listens.
+pub fn bind(at: &ListenAddress) -> io::Result<Listening> {
     let backlog = at.backlog.map_or(DEFAULT_LISTEN_BACKLOG, |n| i32::try_from(n).unwrap_or(i32::MAX));
-    let socket = reserve(at)?;
-    rustix::net::listen(&socket, backlog)?;
-    Ok(std::net::TcpListener::from(socket))
+    reserve(at)?.listen(backlog)
 }
 
 /// Why no process could bind this address now; a privilege that this one lacks is no reason. It is bound without
@@ -50,43 +50,8 @@ pub fn unavailable(at: &ListenAddress) -> Option<io::Error> {
     reserve(at).err().filter(|e| e.kind() != io::ErrorKind::PermissionDenied)
 }
 
-fn reserve(at: &ListenAddress) -> io::Result<OwnedFd> {
-    let Some(host) = &at.host else {
-        // one socket for IPv6 and IPv4; IPv4 alone where the machine has no IPv6
-        let everywhere = SocketAddr::from((Ipv6Addr::UNSPECIFIED, at.port));
-        return match bind_one(everywhere) {
-            Err(e) if is_without_ipv6(&e) => bind_one(SocketAddr::from((Ipv4Addr::UNSPECIFIED, at.port))),
-            bound => bound,
-        };
-    };
-    let mut last = io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address"));
-    for address in (host.as_str(), at.port).to_socket_addrs()? {
-        match bind_one(address) {
-            Ok(socket) => return Ok(socket),
-            Err(e) => last = e,
-        }
-    }
-    Err(last)
-}
-
-fn is_without_ipv6(e: &io::Error) -> bool {
-    let code = e.raw_os_error().map(rustix::io::Errno::from_raw_os_error);
-    matches!(code, Some(rustix::io::Errno::AFNOSUPPORT | rustix::io::Errno::ADDRNOTAVAIL))
-}
-
-fn bind_one(address: SocketAddr) -> io::Result<OwnedFd> {
-    let family = match address {
-        SocketAddr::V4(_) => AddressFamily::INET,
-        SocketAddr::V6(_) => AddressFamily::INET6,
-    };
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, Some(ipproto::TCP))?;
-    sockopt::set_socket_reuseaddr(&socket, true)?;
-    if address.is_ipv6() && address.ip().is_unspecified() {
-        sockopt::set_ipv6_v6only(&socket, false)?;
-    }
-    rustix::net::bind(&socket, &address)?;
-    Ok(socket)
+fn reserve(at: &ListenAddress) -> io::Result<Sockets> {
+    Sockets::bind(at.host.as_deref(), at.port, at.stack)
 }
 
 /// Everything that the connections of one listener share.
@@ -106,7 +71,7 @@ pub struct Front<V: Service> {
 }
 
 /// Accepts until the task is aborted.
-pub async fn accept_loop<V: Service>(listener: TcpListener, front: Arc<Front<V>>) {
+pub async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<Front<V>>) {
     let mut refusals = RateLimit::default();
     loop {
         match listener.accept().await {
@@ -213,17 +178,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_in_use_is_an_error_and_any_address_takes_both_families() {
-        let everywhere = ListenAddress { host: None, port: 0, backlog: Some(5) };
+    fn a_port_in_use_is_an_error() {
+        let everywhere = ListenAddress { host: None, port: 0, backlog: Some(5), stack: IpStack::Dual };
         let listener = bind(&everywhere).expect("a free port");
         let port = listener.local_addr().expect("an address").port();
-        listener.set_nonblocking(false).expect("blocking");
-        let there = std::net::TcpStream::connect(("127.0.0.1", port)).expect("IPv4");
-        let (_, from) = listener.accept().expect("a connection");
-        assert_eq!(canonical(from.ip()), there.local_addr().expect("an address").ip());
         let again = ListenAddress { port, ..everywhere };
         assert_eq!(bind(&again).expect_err("in use").kind(), io::ErrorKind::AddrInUse);
-        let local = ListenAddress { host: Some("127.0.0.1".to_owned()), port: 0, backlog: None };
+        let local = ListenAddress {
+            host: Some("127.0.0.1".to_owned()),
+            port: 0,
+            backlog: None,
+            stack: IpStack::Dual,
+        };
         assert!(bind(&local).expect("a free port").local_addr().expect("an address").is_ipv4());
     }
 

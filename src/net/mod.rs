@@ -34,6 +34,7 @@ pub mod registry;
 mod scratch;
 pub mod secure;
 pub mod service;
+pub mod sockets;
 mod stage;
 mod task;
 pub mod throttle;

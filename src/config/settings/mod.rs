@@ -23,7 +23,9 @@ pub use super::digest_algorithm::DigestAlgorithm;
 pub use auth::Auth;
 pub use operate::{Admin, AdminAuth, Audit, FOUR_LETTER_WORDS, FourLw, Metrics, Safety};
 pub use quorum::{Quorum, QuorumSasl};
-pub use server::{Client, Compression, ConnectionThrottle, Limits, Session, Storage, Throttle, Tree};
+pub use server::{
+    Client, Compression, ConnectionThrottle, IpStack, Limits, Session, Storage, Throttle, Tree,
+};
 pub use tls::{ClientAuth, Store, StoreKind, Tls, TlsSide};
 
 use std::collections::BTreeMap;
@@ -40,6 +42,8 @@ pub use super::secret_files::SecretFile;
 pub struct Settings {
     /// Client listeners and connection limits.
     pub client: Client,
+    /// The IP versions that all listeners use.
+    pub ip_stack: IpStack,
     /// Ticks and session time-outs, local sessions, read-only mode.
     pub session: Session,
     /// Directories, log, snapshots, group commit, purge.
@@ -85,6 +89,7 @@ impl Settings {
     pub fn read(given: &ParsedValues) -> Self {
         Settings {
             client: Client::read(given),
+            ip_stack: IpStack::read(given),
             session: Session::read(given),
             storage: Storage::read(given),
             throttle: Throttle::read(given),

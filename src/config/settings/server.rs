@@ -62,6 +62,21 @@ impl Client {
     }
 }
 
+/// The IP versions that a server listens on (`java.net.preferIPv4Stack`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum IpStack {
+    /// IPv4 and IPv6.
+    Dual,
+    /// IPv4 only, except for a host without a local IPv4 address.
+    PreferIpv4,
+}
+
+impl IpStack {
+    pub(super) fn read(given: &ParsedValues) -> Self {
+        if given.flag("java.net.preferIPv4Stack") { IpStack::PreferIpv4 } else { IpStack::Dual }
+    }
+}
+
 /// Ticks and session time-outs (milliseconds), local sessions, read-only mode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Session {

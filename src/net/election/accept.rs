@@ -22,7 +22,7 @@ use super::Shared;
 use super::address_book::believable;
 use super::{dial, notifications};
 use crate::limits::ELECTION_BIND_PAUSE_MS;
-use crate::net::peering::listen::{PeerAddress, Reserved};
+use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::{Conn, Who, ended};
 use crate::peer::{Initial, InitialDecoded};
 use crate::types::ServerId;
@@ -37,13 +37,7 @@ pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, 
     }
     let mut tries = 0u32;
     loop {
-        let (mut bound, mut failures) = (Vec::new(), Vec::new());
-        for at in listen {
-            match at.reserve() {
-                Ok(socket) => bound.push(socket),
-                Err(why) => failures.push(why),
-            }
-        }
+        let (bound, failures) = reserve_all(listen);
         tries += 1;
         let last = most.is_some_and(|most| tries >= most.max(1));
         if failures.is_empty() || (last && !bound.is_empty()) {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::config::Settings;
 use crate::config::quorum::Member;
+use crate::config::settings::IpStack;
 use crate::limits::QUORUM_AUTH_MS;
 use crate::net::peering::listen::PeerAddress;
 use crate::peer::ElectionAddress;
@@ -25,6 +26,8 @@ pub struct ElectionConfig {
     pub listen: Vec<PeerAddress>,
     /// `quorumListenOnAllIPs`: on all addresses of this machine, wherever its server line says.
     pub everywhere: bool,
+    /// The IP versions to listen on.
+    pub stack: IpStack,
     /// `electionPortBindRetry`; `None` is without end.
     pub bind_tries: Option<u32>,
     /// `multiAddress.enabled`: all own addresses are told, in the newer form of the first message.
@@ -49,7 +52,9 @@ impl ElectionConfig {
         let member = u64::try_from(me.0).ok().and_then(|id| quorum.ensemble.members.get(&id));
         let own = member.map(own_addresses).unwrap_or_default();
         let everywhere = quorum.listen_on_all_ips;
-        let listen = member.map(|m| PeerAddress::of(m, everywhere, |a| a.election_port)).unwrap_or_default();
+        let stack = settings.ip_stack;
+        let listen =
+            member.map(|m| PeerAddress::of(m, everywhere, stack, |a| a.election_port)).unwrap_or_default();
         let greeting = match u64::from(quorum.quorum_cnxn_timeout_ms) {
             0 => QUORUM_AUTH_MS,
             ms => ms,
@@ -59,6 +64,7 @@ impl ElectionConfig {
             own,
             listen,
             everywhere,
+            stack,
             bind_tries: quorum.election_port_bind_retry,
             multi_address: quorum.multi_address_enabled,
             connect: Duration::from_millis(u64::from(quorum.cnx_timeout).max(1)),

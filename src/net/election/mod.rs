@@ -138,7 +138,8 @@ impl ElectionNetwork {
     /// the ones of before stay.
     pub fn move_to(&self, own: &Member) {
         self.shared.book.moved(own_addresses(own));
-        let listen = PeerAddress::of(own, self.shared.config.everywhere, |a| a.election_port);
+        let config = &self.shared.config;
+        let listen = PeerAddress::of(own, config.everywhere, config.stack, |a| a.election_port);
         self.shared.acceptor.spawn(accept::move_to(Arc::clone(&self.shared), listen));
     }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::quorum::{Member, MemberAddress, MemberKind};
+use crate::config::settings::IpStack;
 use crate::net::peering::listen::PeerAddress;
 use crate::net::ports;
 use crate::peer::{ElectionAddress, Initial, InitialProtocol, PeerState};
@@ -43,8 +44,9 @@ impl Node {
         let mut config = ElectionConfig {
             me: ServerId(i64::try_from(me).unwrap()),
             own: vec![ElectionAddress { host: host.clone(), port }],
-            listen: vec![PeerAddress { host: Some(host), port }],
+            listen: vec![PeerAddress { host: Some(host), port, stack: IpStack::Dual }],
             everywhere: false,
+            stack: IpStack::Dual,
             bind_tries: Some(1),
             multi_address: false,
             connect: Duration::from_secs(5),
@@ -338,7 +340,11 @@ async fn the_election_port_moves_with_the_server_line_and_stays_where_it_cannot(
     assert_eq!(node.heard().await, (2, 3));
     // Somebody else is there: nothing moves.
     let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let there = PeerAddress { host: Some("127.0.0.1".to_owned()), port: taken.local_addr().unwrap().port() };
+    let there = PeerAddress {
+        host: Some("127.0.0.1".to_owned()),
+        port: taken.local_addr().unwrap().port(),
+        stack: IpStack::Dual,
+    };
     accept::move_to(Arc::clone(&node.network.shared), vec![there]).await;
     let mut third = call(&node, 2, 1).await;
     say(&mut third, &note(4)).await;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::{JoinHandle, JoinSet};
 use tracing::debug;
 
@@ -20,6 +20,7 @@ use super::Site;
 use super::connection::{PortContext, run};
 use crate::limits::{ACCEPT_PAUSE_MS, HTTP_CONNECTIONS, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_MS};
 use crate::net::listener::{ListenAddress, bind};
+use crate::net::sockets::{Listener, Listening};
 use crate::tls::ServerTls;
 use crate::tls::unify::{Speaks, detect_within};
 
@@ -37,7 +38,7 @@ pub enum HttpWire {
 /// A port that is bound.
 #[derive(Debug)]
 pub struct HttpListener {
-    listener: std::net::TcpListener,
+    listener: Listening,
     wire: HttpWire,
     idle: Duration,
 }
@@ -69,11 +70,11 @@ impl HttpListener {
 /// The runtime does not take the socket.
 pub fn serve(listener: HttpListener, site: Arc<dyn Site>) -> io::Result<JoinHandle<()>> {
     let HttpListener { listener, wire, idle } = listener;
-    let listener = TcpListener::from_std(listener)?;
+    let listener = listener.register()?;
     Ok(tokio::spawn(accept(listener, wire, Arc::new(PortContext::new(site, idle)))))
 }
 
-async fn accept(listener: TcpListener, wire: HttpWire, context: Arc<PortContext>) {
+async fn accept(mut listener: Listener, wire: HttpWire, context: Arc<PortContext>) {
     let mut connections = JoinSet::new();
     let limiter = Arc::new(ConnectionLimiter::default());
     loop {

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::*;
+use crate::config::settings::IpStack;
 use crate::limits::{HTTP_BODY_BYTES, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_BYTES};
 use crate::net::ListenAddress;
 
@@ -58,7 +59,8 @@ fn port() -> Port {
         .build()
         .expect("a runtime");
     let site = Arc::new(Echo::default());
-    let at = ListenAddress { host: Some("127.0.0.1".to_owned()), port: 0, backlog: None };
+    let at =
+        ListenAddress { host: Some("127.0.0.1".to_owned()), port: 0, backlog: None, stack: IpStack::Dual };
     let listener = HttpListener::bind(&at, HttpWire::Plain, Duration::from_secs(30)).expect("a free port");
     let at = listener.local_addr().expect("an address");
     let inside = runtime.enter();

@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 use tracing::debug;
 
@@ -22,6 +22,7 @@ use super::handshake_limiter::HandshakeLimiter;
 use super::listen::Reserved;
 use super::runtime::PeerRuntime;
 use crate::limits::ACCEPT_PAUSE_MS;
+use crate::net::sockets::Listener;
 
 /// The acceptor of one port, wherever it is bound.
 pub struct PeerAcceptor {
@@ -67,12 +68,12 @@ impl PeerAcceptor {
         F: Future<Output = ()> + Send + 'static,
     {
         let _inside = self.runtime.enter();
-        let listener = TcpListener::from_std(socket.listen()?)?;
+        let listener = socket.listen()?.register()?;
         let me = Arc::clone(self);
         Ok(self.spawn(async move { me.accept(listener, greet).await }))
     }
 
-    async fn accept<F>(&self, listener: TcpListener, greet: impl Fn(TcpStream, SocketAddr) -> F)
+    async fn accept<F>(&self, mut listener: Listener, greet: impl Fn(TcpStream, SocketAddr) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
     {

@@ -1,30 +1,24 @@
-//! Sockets of servers: bound at the start, listening when they are wanted.
+//! The ports for other members: bound at the start, and listening while they are needed.
 //!
-//! A leader alone listens on its quorum port, as in ZooKeeper: whoever connects to another server is refused at
-//! once and looks again. Until then the port is bound, so that a port in use is found out at the start.
-//!
-//! # Invariants
-//!
-//! * A socket that is bound and not listening refuses connections.
+//! As in ZooKeeper, only a leader listens on its quorum port, so a learner that connects to another member is refused at
+//! once. The port is bound all the same, so that a port in use is discovered at the start.
 
 use std::fmt;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _};
-use std::os::fd::OwnedFd;
-
-use rustix::net::sockopt;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto};
 
 use crate::config::quorum::{Member, MemberAddress};
+use crate::config::settings::IpStack;
 use crate::limits::DEFAULT_LISTEN_BACKLOG;
+use crate::net::sockets::{Listening, Sockets};
 use crate::os::listeners;
 
-/// Where a server listens for servers.
+/// Where a member listens for other members.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerAddress {
-    /// Host of its own server line; `None`: all addresses (`quorumListenOnAllIPs`).
+    /// A host of its own server line, or `None` for all addresses (`quorumListenOnAllIPs`).
     pub host: Option<String>,
     pub port: u16,
+    pub stack: IpStack,
 }
 
 impl fmt::Display for PeerAddress {
@@ -33,20 +27,25 @@ impl fmt::Display for PeerAddress {
     }
 }
 
-/// A socket that is bound.
+/// The bound sockets of a [`PeerAddress`]. They refuse connections until [`Reserved::listen`].
 #[derive(Debug)]
 pub struct Reserved {
-    socket: OwnedFd,
+    sockets: Sockets,
     at: PeerAddress,
 }
 
 impl PeerAddress {
-    /// Where a member listens, by its own server line: on each of its hosts, or `everywhere`.
-    pub fn of(own: &Member, everywhere: bool, port: impl Fn(&MemberAddress) -> u16) -> Vec<PeerAddress> {
+    /// Where a member listens according to its own server line: on each of its hosts, or `everywhere`.
+    pub fn of(
+        own: &Member,
+        everywhere: bool,
+        stack: IpStack,
+        port: impl Fn(&MemberAddress) -> u16,
+    ) -> Vec<PeerAddress> {
         let mut all: Vec<PeerAddress> = Vec::new();
         for address in &own.addresses {
             let host = (!everywhere).then(|| address.host.clone());
-            let at = PeerAddress { host, port: port(address) };
+            let at = PeerAddress { host, port: port(address), stack };
             if !all.contains(&at) {
                 all.push(at);
             }
@@ -54,14 +53,14 @@ impl PeerAddress {
         all
     }
 
-    /// Binds it.
+    /// Binds every local address of the host.
     ///
     /// # Errors
     ///
-    /// The address, what is wrong with it, and the cure.
+    /// A message with the address, the cause and the remedy.
     pub fn reserve(&self) -> Result<Reserved, String> {
-        let socket = self.bind().map_err(|e| {
-            let cure = match e.kind() {
+        let sockets = Sockets::bind(self.host.as_deref(), self.port, self.stack).map_err(|e| {
+            let remedy = match e.kind() {
                 io::ErrorKind::AddrInUse => listeners::cure(self.port, "the server line"),
                 io::ErrorKind::AddrNotAvailable => {
                     "the host of this server's own server line must be an address of this machine, or set \
@@ -70,56 +69,43 @@ impl PeerAddress {
                 }
                 _ => "check this server's own server line".to_owned(),
             };
-            format!("config: cannot listen on {self}: {e}: {cure}")
+            format!("config: cannot listen on {self}: {e}: {remedy}")
         })?;
-        Ok(Reserved { socket, at: self.clone() })
-    }
-
-    fn bind(&self) -> io::Result<OwnedFd> {
-        let Some(host) = &self.host else {
-            let everywhere = SocketAddr::from((Ipv6Addr::UNSPECIFIED, self.port));
-            return bind_one(everywhere).or_else(|_| bind_one((Ipv4Addr::UNSPECIFIED, self.port).into()));
-        };
-        let mut last = io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address"));
-        for address in (host.as_str(), self.port).to_socket_addrs()? {
-            match bind_one(address) {
-                Ok(socket) => return Ok(socket),
-                Err(e) => last = e,
-            }
-        }
-        Err(last)
+        Ok(Reserved { sockets, at: self.clone() })
     }
 }
 
-fn bind_one(address: SocketAddr) -> io::Result<OwnedFd> {
-    let family = match address {
-        SocketAddr::V4(_) => AddressFamily::INET,
-        SocketAddr::V6(_) => AddressFamily::INET6,
-    };
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, Some(ipproto::TCP))?;
-    sockopt::set_socket_reuseaddr(&socket, true)?;
-    if address.is_ipv6() && address.ip().is_unspecified() {
-        sockopt::set_ipv6_v6only(&socket, false)?;
+/// Binds all hosts of a server line. Returns those that are bound, and a message for each of the others.
+pub fn reserve_all(listen: &[PeerAddress]) -> (Vec<Reserved>, Vec<String>) {
+    let mut bound: Vec<Reserved> = Vec::new();
+    let mut failures = Vec::new();
+    for at in listen {
+        match at.reserve() {
+            Ok(mut reserved) => {
+                for earlier in &bound {
+                    reserved.sockets.release_shared_with(&earlier.sockets);
+                }
+                bound.push(reserved);
+            }
+            Err(why) => failures.push(why),
+        }
     }
-    rustix::net::bind(&socket, &address)?;
-    Ok(socket)
+    (bound, failures)
 }
 
 impl Reserved {
-    /// Where it is bound, as it was asked for.
+    /// The address as it was configured.
     pub fn at(&self) -> &PeerAddress {
         &self.at
     }
 
-    /// Listens; connections that come wait until they are accepted.
+    /// Starts to listen.
     ///
     /// # Errors
     ///
-    /// Another process listens there by now.
-    pub fn listen(self) -> io::Result<TcpListener> {
-        rustix::net::listen(&self.socket, DEFAULT_LISTEN_BACKLOG)?;
-        Ok(TcpListener::from(self.socket))
+    /// Another process has started to listen there meanwhile.
+    pub fn listen(self) -> io::Result<Listening> {
+        self.sockets.listen(DEFAULT_LISTEN_BACKLOG)
     }
 }
 
@@ -131,7 +117,7 @@ mod tests {
     #[test]
     fn a_reserved_port_refuses_until_it_listens() {
         let free = crate::net::ports::free();
-        let at = PeerAddress { host: Some("127.0.0.1".to_owned()), port: free };
+        let at = PeerAddress { host: Some("127.0.0.1".to_owned()), port: free, stack: IpStack::Dual };
         let reserved = at.reserve().unwrap();
         assert_eq!(reserved.at(), &at);
         assert!(TcpStream::connect(("127.0.0.1", free)).is_err());
@@ -140,7 +126,7 @@ mod tests {
         let refused = at.reserve().unwrap_err();
         assert!(refused.contains("another process listens there"), "{refused}");
         drop(listener);
-        let elsewhere = PeerAddress { host: Some("192.0.2.1".to_owned()), port: free };
+        let elsewhere = PeerAddress { host: Some("192.0.2.1".to_owned()), port: free, stack: IpStack::Dual };
         assert!(elsewhere.reserve().unwrap_err().contains("quorumListenOnAllIPs"));
     }
 }

@@ -18,20 +18,14 @@ use super::receive::{Ended, Receiver};
 use super::types::{Charge, LinkEvent};
 use super::{Port, Shared, send};
 use crate::limits::LINK_FIRST_PACKET_BYTES;
-use crate::net::peering::listen::{PeerAddress, Reserved};
+use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::{Conn, Who, ended};
 use crate::peer::{BadPacket, LearnerInfo, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
 
 /// Binds all addresses; at least one must be.
 pub fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, String> {
-    let (mut reserved, mut failures) = (Vec::new(), Vec::new());
-    for at in listen {
-        match at.reserve() {
-            Ok(socket) => reserved.push(socket),
-            Err(why) => failures.push(why),
-        }
-    }
+    let (reserved, mut failures) = reserve_all(listen);
     if reserved.is_empty() {
         failures.push("config: this server cannot listen for learners".to_owned());
         return Err(failures.join("; "));

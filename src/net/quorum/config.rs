@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::config::Settings;
+use crate::config::settings::IpStack;
 use crate::limits::LINK_PACKET_BYTES;
 use crate::net::peering::listen::PeerAddress;
 use crate::types::ServerId;
@@ -24,6 +25,8 @@ pub struct LinksConfig {
     pub observers: Option<u16>,
     /// `quorumListenOnAllIPs`: on all addresses of this machine, wherever its server line says.
     pub everywhere: bool,
+    /// The IP versions to listen on.
+    pub stack: IpStack,
     /// `connectToLearnerMasterLimit`, else `initLimit`, in ticks: how long all tries to connect may take.
     pub connect: Duration,
     /// `leaderConnectDelayDuringRetryMs`.
@@ -58,7 +61,9 @@ impl LinksConfig {
         let quorum = &settings.quorum;
         let member = u64::try_from(me.0).ok().and_then(|id| quorum.ensemble.members.get(&id));
         let everywhere = quorum.listen_on_all_ips;
-        let listen = member.map(|m| PeerAddress::of(m, everywhere, |a| a.quorum_port)).unwrap_or_default();
+        let stack = settings.ip_stack;
+        let listen =
+            member.map(|m| PeerAddress::of(m, everywhere, stack, |a| a.quorum_port)).unwrap_or_default();
         let tick = u64::try_from(settings.session.tick_time).unwrap_or(1).max(1);
         let ticks = |n: u32| Duration::from_millis(tick.saturating_mul(u64::from(n).max(1)));
         let limit = match quorum.connect_to_learner_master_limit {
@@ -74,6 +79,7 @@ impl LinksConfig {
             listen,
             observers: quorum.observer_master_port,
             everywhere,
+            stack,
             connect: ticks(limit),
             retry: Duration::from_millis(u64::from(quorum.leader_connect_delay_ms)),
             greeting: ticks(quorum.init_limit),

@@ -236,7 +236,7 @@ impl Links {
     /// The own server line is this one now: both ports are bound where it says when they are opened next.
     pub fn move_to(&self, own: &Member) {
         let config = &self.shared.config;
-        let quorum = PeerAddress::of(own, config.everywhere, |a| a.quorum_port);
+        let quorum = PeerAddress::of(own, config.everywhere, config.stack, |a| a.quorum_port);
         accept::move_to(&self.shared, Port::Observers, config.observers_at(&quorum));
         accept::move_to(&self.shared, Port::Quorum, quorum);
     }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::quorum::{Member, MemberAddress, MemberKind};
+use crate::config::settings::IpStack;
 use crate::net::peering::listen::PeerAddress;
 use crate::net::ports;
 use crate::peer::{LearnerInfo, Packet, PacketKind};
@@ -63,9 +64,10 @@ impl Node {
             other_site: Default::default(),
             site_bandwidth: None,
             me: ServerId(me),
-            listen: vec![PeerAddress { host: Some(host.clone()), port }],
+            listen: vec![PeerAddress { host: Some(host.clone()), port, stack: IpStack::Dual }],
             observers: Some(observers),
             everywhere: false,
+            stack: IpStack::Dual,
             connect: Duration::from_secs(20),
             retry: Duration::from_millis(500),
             greeting: Duration::from_secs(20),

@@ -85,7 +85,7 @@ pub fn open(
         Some(tls) => HttpWire::Either(Arc::clone(tls)),
     };
     let idle = Duration::from_millis(u64::from(admin.idle_timeout));
-    let listener = match HttpListener::bind(&address(admin), wire, idle) {
+    let listener = match HttpListener::bind(&address(settings), wire, idle) {
         Ok(listener) => listener,
         Err(e) => {
             let failure = cannot_listen(admin, &e);
@@ -133,9 +133,10 @@ async fn keep_history(front: Arc<Front>) {
     }
 }
 
-fn address(admin: &Admin) -> ListenAddress {
+fn address(settings: &Settings) -> ListenAddress {
+    let admin = &settings.admin;
     let host = (admin.server_address != "0.0.0.0").then(|| admin.server_address.clone());
-    ListenAddress { host, port: admin.server_port, backlog: None }
+    ListenAddress { host, port: admin.server_port, backlog: None, stack: settings.ip_stack }
 }
 
 fn cannot_listen(admin: &Admin, e: &std::io::Error) -> Failure {
@@ -148,7 +149,7 @@ fn cannot_listen(admin: &Admin, e: &std::io::Error) -> Failure {
 /// The port, if it was asked for and cannot be bound now.
 pub fn unavailable(settings: &Settings) -> Option<(&'static str, Failure)> {
     let admin = Some(&settings.admin).filter(|admin| admin.enable_server && admin.is_written)?;
-    let why = net::unavailable(&address(admin))?;
+    let why = net::unavailable(&address(settings))?;
     Some(("admin.serverPort", cannot_listen(admin, &why)))
 }
 

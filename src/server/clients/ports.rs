@@ -7,7 +7,7 @@
 //!   are one port; where it cannot be, it stays. Connections that stand are not touched.
 
 use std::io;
-use std::net::{IpAddr, TcpListener};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use tokio::sync::watch;
@@ -19,6 +19,7 @@ use super::tls::SecureClients;
 use crate::config::Settings;
 use crate::config::quorum::ClientAddress;
 use crate::error::ExitCode;
+use crate::net::sockets::{Listener, Listening};
 use crate::net::{self, ConnectionLimits, ListenAddress, Wire, accept_loop, sweep_loop};
 use crate::os::listeners;
 use crate::server::failure::Failure;
@@ -61,6 +62,7 @@ fn plain_address(settings: &Settings) -> Option<ListenAddress> {
         host: client.client_port_address.clone(),
         port: client.client_port?,
         backlog: client.client_port_listen_backlog,
+        stack: settings.ip_stack,
     })
 }
 
@@ -70,6 +72,7 @@ fn secure_address(settings: &Settings) -> Option<ListenAddress> {
         host: client.secure_client_port_address.clone(),
         port: client.secure_client_port?,
         backlog: client.client_port_listen_backlog,
+        stack: settings.ip_stack,
     })
 }
 
@@ -101,7 +104,7 @@ pub fn unavailable(settings: &Settings) -> impl Iterator<Item = (&'static str, F
 /// A port that is bound: clients that connect wait.
 pub struct Bound {
     asked: Port,
-    listener: TcpListener,
+    listener: Listening,
     /// The port, also where 0 was asked for.
     pub port: u16,
 }
@@ -114,8 +117,7 @@ impl Bound {
     /// The runtime does not take the socket.
     pub fn open(self, settings: &Settings, front: &Arc<Front>) -> Result<Vec<JoinHandle<()>>, Failure> {
         let Bound { asked, listener, port } = self;
-        let listener = tokio::net::TcpListener::from_std(listener)
-            .map_err(|e| cannot_listen(&asked.at, asked.secure, &e))?;
+        let listener = listener.register().map_err(|e| cannot_listen(&asked.at, asked.secure, &e))?;
         let address = asked.at.host.as_deref().unwrap_or("*");
         let speaks = match asked.wire {
             Wire::Plain | Wire::PlainBesideTls => "plain",
@@ -141,7 +143,7 @@ impl Bound {
 /// Accepts where the port is, and follows it when it moves.
 async fn stay_open(
     mut here: ListenAddress,
-    listener: tokio::net::TcpListener,
+    listener: Listener,
     shared: Arc<net::Front<Front>>,
     moves: Option<watch::Receiver<Option<ClientAddress>>>,
 ) {
@@ -186,7 +188,7 @@ async fn stay_open(
 fn moved(here: &ListenAddress, to: ClientAddress) -> ListenAddress {
     let everywhere = to.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
     let host = Some(to.host).filter(|_| !everywhere);
-    ListenAddress { host, port: to.port, backlog: here.backlog }
+    ListenAddress { host, port: to.port, ..*here }
 }
 
 fn shown(at: &ListenAddress) -> String {
@@ -194,10 +196,10 @@ fn shown(at: &ListenAddress) -> String {
 }
 
 /// Binds; names may have to be looked up.
-async fn listen(at: &ListenAddress) -> io::Result<tokio::net::TcpListener> {
+async fn listen(at: &ListenAddress) -> io::Result<Listener> {
     let at = at.clone();
     let bound = tokio::task::spawn_blocking(move || net::bind(&at)).await;
-    tokio::net::TcpListener::from_std(bound.map_err(io::Error::other)??)
+    bound.map_err(io::Error::other)??.register()
 }
 
 #[cfg(test)]
@@ -210,6 +212,7 @@ mod tests {
             host: host.map(str::to_owned),
             port,
             backlog: Some(5),
+            stack: crate::config::settings::IpStack::Dual,
         };
         let line = |host: &str, port| ClientAddress { host: host.to_owned(), port };
         let everywhere = at(None, 2181);

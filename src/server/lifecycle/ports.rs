@@ -32,8 +32,9 @@ fn of_member(settings: &Settings) -> Vec<(String, String)> {
         return Vec::new();
     };
     let everywhere = quorum.listen_on_all_ips;
-    let mut addresses = PeerAddress::of(member, everywhere, |address| address.election_port);
-    addresses.extend(PeerAddress::of(member, everywhere, |address| address.quorum_port));
+    let mut addresses =
+        PeerAddress::of(member, everywhere, settings.ip_stack, |address| address.election_port);
+    addresses.extend(PeerAddress::of(member, everywhere, settings.ip_stack, |address| address.quorum_port));
     let failures = addresses.iter().filter_map(|address| address.reserve().err());
     failures.map(|why| (format!("server.{id}"), why)).collect()
 }

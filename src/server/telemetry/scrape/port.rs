@@ -118,7 +118,7 @@ fn listen(settings: &Settings, key: &str, port: u16, wire: HttpWire) -> Result<H
 
 fn address(settings: &Settings, port: u16) -> ListenAddress {
     let host = Some(settings.metrics.http_host.clone()).filter(|host| !host.is_empty());
-    ListenAddress { host, port, backlog: None }
+    ListenAddress { host, port, backlog: None, stack: settings.ip_stack }
 }
 
 fn cannot_listen(key: &str, e: &std::io::Error) -> Failure {
