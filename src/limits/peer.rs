@@ -34,6 +34,15 @@ pub const ELECTION_BIND_PAUSE_MS: u64 = 1000;
 /// How long a member may take to read a notification, ms; past it the connection is given up.
 pub const ELECTION_WRITE_MS: u64 = 10_000;
 
+/// Head start of one address of a name over the next, ms (the "connection attempt delay" of RFC 8305). It avoids a
+/// second connection where the first address works.
+pub const ADDRESS_HEAD_START_MS: u64 = 100;
+
+/// How much longer a member's other addresses are awaited after one has refused the last attempt, ms. A refusal usually
+/// means that the member is not listening, and a silent address must not delay that news. ZooKeeper gives an address
+/// the same time to prove that it is reachable.
+pub const AFTER_REFUSAL_MS: u64 = 1000;
+
 /// First pause before a member is called again to whom something is to be said, ms; it doubles.
 pub const ELECTION_REDIAL_MS: u64 = 50;
 

@@ -18,8 +18,8 @@ table! {
         "electionAlg" "" int(3, 3), "3" "" WORKS, "Election algorithm; only 3 exists.";
         "quorumListenOnAllIPs" "" BOOL, "false" "" WORKS, "Bind quorum and election ports to all addresses.";
         "multiAddress.enabled" "zookeeper.multiAddress.enabled" BOOL, "false" "" WORKS, "A server line may list several addresses.";
-        "multiAddress.reachabilityCheckTimeoutMs" "zookeeper.multiAddress.reachabilityCheckTimeoutMs" ANY_INT, "1000" "ms" none("all addresses of a server are dialled at once"), "How long an address of a server is tried.";
-        "multiAddress.reachabilityCheckEnabled" "zookeeper.multiAddress.reachabilityCheckEnabled" BOOL, "true" "" none("all addresses of a server are dialled at once"), "Try which address of a server answers.";
+        "multiAddress.reachabilityCheckTimeoutMs" "zookeeper.multiAddress.reachabilityCheckTimeoutMs" ANY_INT, "1000" "ms" none("the addresses of a server are dialled independently"), "How long an address of a server is tried.";
+        "multiAddress.reachabilityCheckEnabled" "zookeeper.multiAddress.reachabilityCheckEnabled" BOOL, "true" "" none("the addresses of a server are dialled independently"), "Try which address of a server answers.";
         "oraclePath" "" PATH, "" "" Status::Refused(ORACLE), "File of an oracle that decides for ensembles of two.";
         "server.<id>" "" Kind::Member, "" "" WORKS, "A member: host:quorumPort:electionPort[:role], several joined by |, then ;[host:]clientPort.";
         "server.<id> (secure client part)" "" Kind::Member, "" "" Status::Refused("ZooKeeper 3.9 refuses it, too; use secureClientPort"), "Third part of a server line in later versions of ZooKeeper: an address for TLS clients.";

@@ -63,7 +63,7 @@ async fn once(shared: &Arc<Shared>, to: ServerId) -> Result<(), String> {
     if addresses.is_empty() {
         return Err(format!("no configuration has {to}"));
     }
-    let dialled = connect(&addresses, config.connect).await?;
+    let dialled = connect(&addresses, config.connect, &[]).await.map_err(|e| e.to_string())?;
     notifications::socket_options(&dialled.stream, config);
     let refused = |refusal: crate::auth::sasl::Refusal| {
         let detail = refusal.detail.escape_debug();

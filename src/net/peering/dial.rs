@@ -1,76 +1,175 @@
-//! From the names of a member to a connection.
+//! Connects to a member that may have several names, each with several addresses.
 //!
 //! # Invariants
 //!
-//! * Names are resolved at each dial: a member that moved is found where it is now.
-//! * All addresses of a member are tried at once and the first that answers is taken; the others are dropped.
+//! * Names are resolved for each dial, so a member that has moved is found.
+//! * Each address is tried, and tried again, independently: a silent one never delays another. The first connection
+//!   is used and the other attempts are cancelled.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
+use std::{fmt, io};
 
-use tokio::net::{TcpStream, lookup_host};
-use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::net::TcpStream;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::limits::{ADDRESS_HEAD_START_MS, AFTER_REFUSAL_MS};
+use crate::net::sockets::resolve;
 use crate::peer::ElectionAddress;
 
-/// A connection, and the host by which it was found.
+/// An established connection.
 #[derive(Debug)]
 pub struct Dialled {
-    /// The socket.
     pub stream: TcpStream,
-    /// The host of the configuration: whom the other end must prove to be.
+    /// The host in the configuration, which the other end must authenticate as.
     pub host: String,
-    /// Where it leads.
+    /// The address that answered.
     pub to: SocketAddr,
 }
 
-/// Connects to one of these addresses within `limit`.
+/// No address of a member could be reached. The message names each address with its latest failure.
+#[derive(Debug)]
+pub struct Unreachable {
+    failures: BTreeMap<Target, Failure>,
+}
+
+impl fmt::Display for Unreachable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.failures.is_empty() {
+            return f.write_str("the configuration names no address");
+        }
+        let each: Vec<String> = self.failures.iter().map(|(target, why)| format!("{target} {why}")).collect();
+        f.write_str(&each.join("; "))
+    }
+}
+
+impl std::error::Error for Unreachable {}
+
+#[derive(Debug)]
+enum Failure {
+    ResolverSilent,
+    Unresolved(io::Error),
+    Silent,
+    Connect(io::Error),
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Failure::ResolverSilent => f.write_str("is still being resolved"),
+            Failure::Unresolved(e) => write!(f, "cannot be resolved: {e}"),
+            Failure::Silent => f.write_str("does not answer"),
+            Failure::Connect(e) => write!(f, "cannot be connected to: {e}"),
+        }
+    }
+}
+
+/// A name that is to be resolved, or one of its addresses.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Target {
+    name: ElectionAddress,
+    address: Option<SocketAddr>,
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.address.filter(|address| self.name.host.parse() != Ok(address.ip())) {
+            Some(address) => write!(f, "{} at {}", self.name, address.ip()),
+            None => write!(f, "{}", self.name),
+        }
+    }
+}
+
+enum Outcome {
+    Resolved(Vec<SocketAddr>),
+    Connected(Dialled),
+    Failed(Failure),
+}
+
+/// One attempt at a target.
+struct Attempt {
+    target: Target,
+    /// The number of earlier attempts at the same target.
+    retries: usize,
+}
+
+impl Attempt {
+    async fn run(self, delay: Duration) -> (Attempt, Outcome) {
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
+        let ElectionAddress { host, port } = self.target.name.clone();
+        let outcome = match self.target.address {
+            Some(to) => match TcpStream::connect(to).await {
+                Ok(stream) => Outcome::Connected(Dialled { stream, host, to }),
+                Err(e) => Outcome::Failed(Failure::Connect(e)),
+            },
+            None => match lookup(host, port).await {
+                Ok(addresses) => Outcome::Resolved(addresses),
+                Err(e) => Outcome::Failed(Failure::Unresolved(e)),
+            },
+        };
+        (self, outcome)
+    }
+}
+
+async fn lookup(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
+    // A literal address must not queue for a thread after lookups that hang.
+    if let Ok(ip) = host.parse() {
+        return Ok(vec![SocketAddr::new(ip, port)]);
+    }
+    spawn_blocking(move || resolve(&host, port)).await?
+}
+
+/// Connects to any address of these names within `limit`. An address that fails is tried again after each of `pauses`.
 ///
 /// # Errors
 ///
-/// Why none of them could be reached, each named.
-pub async fn connect(addresses: &[ElectionAddress], limit: Duration) -> Result<Dialled, String> {
-    let mut tries = JoinSet::new();
-    for address in addresses {
-        let address = address.clone();
-        tries.spawn(async move {
-            let outcome = timeout(limit, one(&address)).await;
-            outcome
-                .unwrap_or_else(|_| Err(format!("{address} does not answer within {} ms", limit.as_millis())))
-        });
+/// Every address has failed or is silent.
+pub async fn connect(
+    names: &[ElectionAddress],
+    limit: Duration,
+    pauses: &[Duration],
+) -> Result<Dialled, Unreachable> {
+    let mut deadline = Instant::now() + limit;
+    let mut attempts = JoinSet::new();
+    let mut failures = BTreeMap::new();
+    for name in names {
+        let target = Target { name: name.clone(), address: None };
+        failures.insert(target.clone(), Failure::ResolverSilent);
+        attempts.spawn(Attempt { target, retries: 0 }.run(Duration::ZERO));
     }
-    let mut failures = Vec::new();
-    while let Some(done) = tries.join_next().await {
-        match done {
-            Ok(Ok(dialled)) => return Ok(dialled),
-            Ok(Err(why)) => failures.push(why),
-            Err(e) => failures.push(e.to_string()),
-        }
-    }
-    if failures.is_empty() {
-        return Err("the configuration names no address".to_owned());
-    }
-    failures.sort_unstable();
-    Err(failures.join("; "))
-}
-
-/// Every address of a name, one after the other.
-async fn one(address: &ElectionAddress) -> Result<Dialled, String> {
-    let ElectionAddress { host, port } = address;
-    let found = lookup_host((host.as_str(), *port)).await;
-    let found = found.map_err(|e| format!("{address} cannot be resolved: {e}"))?;
-    let mut failure = format!("{address} has no address");
-    for to in found {
-        match TcpStream::connect(to).await {
-            Ok(stream) => {
-                let _ = stream.set_nodelay(true);
-                return Ok(Dialled { stream, host: host.clone(), to });
+    while let Ok(Some(Ok((attempt, outcome)))) = timeout_at(deadline, attempts.join_next()).await {
+        let Attempt { target, retries } = attempt;
+        match outcome {
+            Outcome::Connected(dialled) => {
+                let _ = dialled.stream.set_nodelay(true);
+                return Ok(dialled);
             }
-            Err(e) => failure = format!("{address}: {e}"),
+            Outcome::Resolved(addresses) => {
+                failures.remove(&target);
+                for (position, address) in (0..).zip(addresses) {
+                    let target = Target { name: target.name.clone(), address: Some(address) };
+                    failures.insert(target.clone(), Failure::Silent);
+                    let delay = Duration::from_millis(position * ADDRESS_HEAD_START_MS);
+                    attempts.spawn(Attempt { target, retries: 0 }.run(delay));
+                }
+            }
+            Outcome::Failed(failure) => {
+                let refused =
+                    matches!(&failure, Failure::Connect(e) if e.kind() == io::ErrorKind::ConnectionRefused);
+                failures.insert(target.clone(), failure);
+                if let Some(pause) = pauses.get(retries) {
+                    attempts.spawn(Attempt { target, retries: retries + 1 }.run(*pause));
+                } else if refused {
+                    deadline = deadline.min(Instant::now() + Duration::from_millis(AFTER_REFUSAL_MS));
+                }
+            }
         }
     }
-    Err(failure)
+    Err(Unreachable { failures })
 }
 
 #[cfg(test)]
@@ -89,12 +188,12 @@ mod tests {
         let closed = crate::net::ports::free();
         let dead = at("127.0.0.1", closed);
         let limit = Duration::from_secs(10);
-        let dialled = connect(&[dead.clone(), at("127.0.0.1", port)], limit).await.unwrap();
+        let dialled = connect(&[dead.clone(), at("127.0.0.1", port)], limit, &[]).await.unwrap();
         assert_eq!((dialled.to.port(), dialled.host.as_str()), (port, "127.0.0.1"));
-        let failure = connect(std::slice::from_ref(&dead), limit).await.unwrap_err();
+        let failure = connect(std::slice::from_ref(&dead), limit, &[]).await.unwrap_err().to_string();
         assert!(failure.contains(&dead.to_string()), "{failure}");
-        let unknown = connect(&[at("no-such-host.invalid", 1)], limit).await.unwrap_err();
+        let unknown = connect(&[at("no-such-host.invalid", 1)], limit, &[]).await.unwrap_err().to_string();
         assert!(unknown.contains("no-such-host.invalid:1 cannot be resolved"), "{unknown}");
-        assert!(connect(&[], limit).await.is_err());
+        assert!(connect(&[], limit, &[]).await.is_err());
     }
 }

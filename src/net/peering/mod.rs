@@ -6,7 +6,7 @@
 //! | [`conn`] | a connection and what was read of it beyond its handshake |
 //! | [`handshake_limiter`] | bounds of connections that have not said who they are |
 //! | [`acceptor`] | a port: accepting, greeting, and the tasks behind |
-//! | [`dial`] | names to connections: resolved at each dial, all addresses of a member at once |
+//! | [`dial`] | names to connections: resolved at each dial, each address of a member independently |
 //! | [`listen`] | sockets that are bound, and opened when they are wanted |
 //! | [`runtime`] | the threads of a port for members |
 //! | [`complain`] | log lines about strangers, a few a second |

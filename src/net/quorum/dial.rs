@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{debug, warn};
 
 use super::accept::run_link;
@@ -21,7 +21,7 @@ use super::{Port, Shared};
 use crate::auth::sasl::Refusal;
 use crate::limits::{LINK_DIAL_FIRST_MS, LINK_DIALS};
 use crate::net::peering::Conn;
-use crate::net::peering::dial::connect;
+use crate::net::peering::dial::{Dialled, connect};
 use crate::peer::ElectionAddress;
 use crate::types::{LinkId, ServerId};
 
@@ -30,10 +30,7 @@ pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
     shared.enter(link, Some(to), false);
     let me = Arc::clone(shared);
     let task = shared.acceptor.spawn(async move {
-        let limit = me.config.connect;
-        let connected = timeout(limit, tries(&me, to, port)).await;
-        let late = || Err(format!("no connection to {to} within {} ms", limit.as_millis()));
-        let outcome = match connected.unwrap_or_else(|_| late()) {
+        let outcome = match tries(&me, to, port).await {
             Ok(connected) => log_in(&me, connected).await,
             Err(why) => Err(why),
         };
@@ -48,7 +45,7 @@ pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
     shared.belongs(link, task);
 }
 
-/// The pauses behind failed tries: short ones first, then as configured.
+/// The pauses after failed attempts: short ones first, then as configured.
 fn pauses(configured: Duration) -> impl Iterator<Item = Duration> {
     let quick = (0..)
         .map(|n| Duration::from_millis(LINK_DIAL_FIRST_MS << n))
@@ -77,38 +74,30 @@ fn refused(at: SocketAddr, refusal: &Refusal) -> String {
 }
 
 async fn tries(shared: &Shared, to: ServerId, port: Port) -> Result<Connected, String> {
-    let mut pauses = pauses(shared.config.retry);
-    let begun = Instant::now();
-    loop {
-        let why = match once(shared, to, port).await {
-            Ok(conn) => return Ok(conn),
-            Err(Failure::Final(why)) => return Err(why),
-            Err(Failure::Again(why)) => why,
-        };
-        let Some(pause) = pauses.next() else { return Err(why) };
-        debug!(%to, ?port, after_ms = begun.elapsed().as_millis(), "cannot connect to be brought up yet: {why}");
-        sleep(pause).await;
-    }
-}
-
-enum Failure {
-    /// The next try may succeed.
-    Again(String),
-    /// It will not.
-    Final(String),
-}
-
-async fn once(shared: &Shared, to: ServerId, port: Port) -> Result<Connected, Failure> {
     let addresses = addresses(shared, to, port);
     if addresses.is_empty() {
-        return Err(Failure::Final(format!("no configuration has {to}")));
+        return Err(format!("no configuration has {to}"));
     }
-    let dialled = connect(&addresses, shared.config.connect).await.map_err(Failure::Again)?;
-    let _ = dialled.stream.set_nodelay(shared.config.follower_nodelay);
-    let (at, host) = (dialled.to, dialled.host);
-    let conn = shared.auth.encrypt_dialled(dialled.stream, &host).await;
-    let conn = conn.map_err(|refusal| Failure::Again(refused(at, &refusal)))?;
-    Ok(Connected { conn, host, at })
+    let deadline = Instant::now() + shared.config.connect;
+    let pauses: Vec<Duration> = pauses(shared.config.retry).collect();
+    let mut handshake_pauses = pauses.iter();
+    loop {
+        // `connect` repeats failed attempts itself, for each address on its own. This loop repeats TLS handshakes.
+        let left = deadline.saturating_duration_since(Instant::now());
+        let dialled = connect(&addresses, left, &pauses).await.map_err(|e| e.to_string())?;
+        let Dialled { stream, host, to: at } = dialled;
+        let _ = stream.set_nodelay(shared.config.follower_nodelay);
+        let why = match timeout_at(deadline, shared.auth.encrypt_dialled(stream, &host)).await {
+            Ok(Ok(conn)) => return Ok(Connected { conn, host, at }),
+            Ok(Err(refusal)) => refused(at, &refusal),
+            Err(_) => return Err(format!("{at} does not complete the TLS handshake")),
+        };
+        let Some(pause) = handshake_pauses.next().filter(|pause| Instant::now() + **pause < deadline) else {
+            return Err(why);
+        };
+        debug!(%to, ?port, "cannot connect to be brought up yet: {why}");
+        sleep(*pause).await;
+    }
 }
 
 /// Addresses of a port of a member, by all configurations.
