@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::config::Settings;
 use crate::config::quorum::Member;
 use crate::config::settings::IpStack;
-use crate::limits::QUORUM_AUTH_MS;
+use crate::limits::{ELECTION_REDIAL_MS, QUORUM_AUTH_MS};
 use crate::net::peering::listen::PeerAddress;
 use crate::peer::ElectionAddress;
 use crate::types::ServerId;
@@ -34,6 +34,8 @@ pub struct ElectionConfig {
     pub multi_address: bool,
     /// `cnxTimeout`.
     pub connect: Duration,
+    /// The first pause before a member that cannot be reached is dialled again. It doubles.
+    pub redial: Duration,
     /// `quorumCnxnTimeoutMs`: how long the other end may take to say who it is.
     pub greeting: Duration,
     /// `tcpKeepAlive`.
@@ -68,6 +70,7 @@ impl ElectionConfig {
             bind_tries: quorum.election_port_bind_retry,
             multi_address: quorum.multi_address_enabled,
             connect: Duration::from_millis(u64::from(quorum.cnx_timeout).max(1)),
+            redial: Duration::from_millis(ELECTION_REDIAL_MS),
             greeting: Duration::from_millis(greeting),
             keep_alive: quorum.tcp_keep_alive,
         }

@@ -62,12 +62,23 @@ impl Peer {
 #[derive(Debug, Default)]
 pub struct Peers {
     all: Mutex<State>,
+    /// Notified when a member connects or asks to be called.
+    contact: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
     peers: BTreeMap<ServerId, Peer>,
     connections: u64,
+}
+
+/// How a member has shown that it is up, while it is being dialled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Contact {
+    /// It has made the connection itself.
+    Connected,
+    /// It has the smaller id, and has called in order to be called back.
+    WantsCall,
 }
 
 /// A new connection's place.
@@ -102,7 +113,22 @@ impl Peers {
         let mut all = self.all.lock();
         let peer = all.peers.entry(to).or_default();
         peer.call_again = peer.dialling;
+        self.contact.notify_waiters();
         !std::mem::replace(&mut peer.dialling, true)
+    }
+
+    /// Waits until this member is connected, or has asked for a call since the current one began.
+    pub async fn contact(&self, member: ServerId) -> Contact {
+        loop {
+            // Created before the check, so that a change in between is not missed.
+            let changed = self.contact.notified();
+            match self.all.lock().peers.get(&member) {
+                Some(peer) if peer.live.is_some() => return Contact::Connected,
+                Some(peer) if peer.call_again => return Contact::WantsCall,
+                _ => {}
+            }
+            changed.await;
+        }
     }
 
     /// A call is over. False: this member asked for another one meanwhile, and the caller makes it.
@@ -165,6 +191,7 @@ impl Peers {
         peer.failures = 0;
         let wake = Arc::new(Notify::new());
         let before = peer.live.replace(Live { number, from, wake: Arc::clone(&wake), task: None });
+        self.contact.notify_waiters();
         let instead_of = before.as_ref().map(|live| live.from);
         if let Some(task) = before.and_then(|live| live.task) {
             task.abort();

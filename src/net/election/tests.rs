@@ -50,6 +50,7 @@ impl Node {
             bind_tries: Some(1),
             multi_address: false,
             connect: Duration::from_secs(5),
+            redial: Duration::from_millis(crate::limits::ELECTION_REDIAL_MS),
             greeting: Duration::from_secs(20),
             keep_alive: false,
         };
@@ -140,6 +141,39 @@ async fn members_hear_each_other_whoever_begins() {
             }
         }
     }
+}
+
+/// A pause that outlasts every wait of a test.
+fn endless_pause(config: &mut ElectionConfig) {
+    config.redial = 100 * LIMIT;
+}
+
+#[tokio::test]
+async fn a_member_that_calls_is_called_back_during_the_pause() {
+    let members = ensemble(&[(1, ports::free()), (2, ports::free())]);
+    let mut larger = Node::with(2, &members, endless_pause);
+    larger.network.send(ServerId(1), &note(1));
+    larger.lost(1).await;
+    let mut smaller = Node::start(1, &members);
+    smaller.network.send(ServerId(2), &note(2));
+    assert_eq!(smaller.heard().await, (2, 1));
+    assert_eq!(larger.heard().await, (1, 2));
+}
+
+#[tokio::test]
+async fn a_connection_ends_the_pause() {
+    let other = ports::free();
+    let members = ensemble(&[(1, ports::free()), (2, other)]);
+    let mut node = Node::with(1, &members, endless_pause);
+    node.network.send(ServerId(2), &note(1));
+    node.lost(2).await;
+    let mut stream = call(&node, 2, other).await;
+    assert_eq!(hear(&mut stream).await, note(1));
+    let listener = TcpListener::bind(("127.0.0.1", other)).await.unwrap();
+    drop(stream);
+    node.lost(2).await;
+    node.network.send(ServerId(2), &note(2));
+    timeout(LIMIT, listener.accept()).await.expect("the member is dialled again").unwrap();
 }
 
 fn tell_all(nodes: &[Node; 3], round: i64) {
