@@ -9,6 +9,7 @@
 //!
 //! * Nothing is changed and no secret is printed.
 
+mod addresses;
 pub mod ensemble;
 mod kerberos;
 mod ports;
@@ -62,6 +63,7 @@ pub fn run(args: &CheckArgs) -> i32 {
     }
     rehearse(&mut loaded);
     ports::check(&mut loaded);
+    addresses::check(&mut loaded);
     certificates::check(&mut loaded);
     kerberos::realms(&mut loaded);
     kerberos::members(&mut loaded);

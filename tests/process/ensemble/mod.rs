@@ -7,6 +7,7 @@
 //! * Every scenario ends with all members serving, one state in all data directories, and a history in which no
 //!   acknowledged write is lost: see `harness::check`.
 
+mod addresses;
 mod faults;
 mod handover;
 mod network;

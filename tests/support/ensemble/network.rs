@@ -1,10 +1,12 @@
 //! Members in network namespaces of their own, joined by a bridge that the test cuts and slows.
 //!
 //! # Invariants
-//! * Nothing of this machine's own network is changed: one bridge with a private address, removed with its guard.
+//! * Nothing of this machine's own network is changed: one bridge with a private address, and a hosts file for each
+//!   namespace, all removed with their guard.
 //! * A cut drops what is sent, without telling either side.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -15,7 +17,16 @@ pub struct Namespace {
     pub name: String,
     /// The bridge's end of its cable.
     pub port: String,
+    /// The member's end of its cable.
+    pub interface: String,
     pub address: IpAddr,
+}
+
+impl Namespace {
+    /// The files in this directory replace those of /etc for `ip netns exec`.
+    fn etc(&self) -> PathBuf {
+        Path::new("/etc/netns").join(&self.name)
+    }
 }
 
 /// A bridge and what hangs on it.
@@ -48,6 +59,7 @@ impl Network {
             network.namespaces.push(Namespace {
                 name: name.clone(),
                 port: port.clone(),
+                interface: inside.clone(),
                 address: address.into(),
             });
             ip(&["link", "add", &port, "type", "veth", "peer", "name", &inside])?;
@@ -66,8 +78,59 @@ impl Network {
         self.namespaces.clone()
     }
 
+    /// The namespace of a member.
+    pub fn namespace(&self, id: u64) -> &Namespace {
+        &self.namespaces[usize::try_from(id).expect("a small number") - 1]
+    }
+
     fn port(&self, id: u64) -> &str {
-        &self.namespaces[usize::try_from(id).expect("a small number") - 1].port
+        &self.namespace(id).port
+    }
+
+    /// Gives a member an IPv6 address beside its IPv4 address.
+    ///
+    /// # Errors
+    /// What `ip` said.
+    pub fn add_ipv6(&self, id: u64) -> Result<IpAddr, String> {
+        let Namespace { name, interface, .. } = self.namespace(id);
+        let address = Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, u16::try_from(id).expect("a small number"));
+        ip(&["-n", name, "addr", "add", &format!("{address}/64"), "dev", interface, "nodad"])?;
+        Ok(address.into())
+    }
+
+    /// Gives a member a second IPv4 address on which the other members get no answer, not even an error: they send
+    /// its frames to a hardware address that nobody on the bridge has.
+    ///
+    /// # Errors
+    /// What `ip` said.
+    pub fn add_silent_address(&self, id: u64) -> Result<IpAddr, String> {
+        let own = self.namespace(id);
+        let IpAddr::V4(first) = own.address else { unreachable!("members have IPv4 addresses") };
+        let address = Ipv4Addr::from_bits(first.to_bits() + 100);
+        let text = address.to_string();
+        ip(&["-n", &own.name, "addr", "add", &text, "dev", &own.interface])?;
+        for Namespace { name, interface, .. } in self.namespaces.iter().filter(|other| other.name != own.name)
+        {
+            ip(&["-n", name, "neigh", "add", &text, "lladdr", "02:00:00:00:00:fe", "dev", interface])?;
+        }
+        Ok(address.into())
+    }
+
+    /// Makes these the only host names that a member knows, beside localhost.
+    ///
+    /// # Errors
+    /// The files cannot be written.
+    pub fn set_hosts(&self, id: u64, hosts: &[(IpAddr, String)]) -> Result<(), String> {
+        let etc = self.namespace(id).etc();
+        let mut lines = vec!["127.0.0.1 localhost\n".to_owned()];
+        lines.extend(hosts.iter().map(|(address, name)| format!("{address} {name}\n")));
+        std::fs::create_dir_all(&etc)
+            .and_then(|()| std::fs::write(etc.join("hosts"), lines.concat()))
+            .and_then(|()| std::fs::write(etc.join("host.conf"), "multi on\n"))
+            .and_then(|()| {
+                std::fs::write(etc.join("nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files\n")
+            })
+            .map_err(|e| format!("{}: {e}", etc.display()))
     }
 
     fn join(&self, port: &str) -> Result<(), String> {
@@ -122,6 +185,7 @@ impl Drop for Network {
         for namespace in &self.namespaces {
             let _ = ip(&["link", "del", &namespace.port]);
             let _ = ip(&["netns", "del", &namespace.name]);
+            let _ = std::fs::remove_dir_all(namespace.etc());
         }
         let _ = ip(&["link", "del", &self.bridge]);
     }

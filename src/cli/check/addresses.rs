@@ -1,0 +1,124 @@
+//! Warnings about the host names in this member's own server line.
+//!
+//! A server with such a name starts, and the other members then fail to reach it.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+
+use crate::config::settings::IpStack;
+use crate::config::{Loaded, Place};
+use crate::net::sockets::{Sockets, resolve};
+
+#[derive(Debug, PartialEq, Eq)]
+enum Problem {
+    OnlyLoopback(IpAddr),
+    FirstNotLocal(IpAddr),
+    NoIpv4,
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Problem::OnlyLoopback(ip) => {
+                write!(
+                    f,
+                    "resolves only to {ip} on this machine, so members on other machines cannot connect"
+                )
+            }
+            Problem::FirstNotLocal(ip) => write!(
+                f,
+                "resolves first to {ip}, which is not an address of this machine; ZooKeeper members connect only to \
+                 the first address"
+            ),
+            Problem::NoIpv4 => f.write_str(
+                "has no IPv4 address, so this server listens on IPv6 despite java.net.preferIPv4Stack",
+            ),
+        }
+    }
+}
+
+impl Problem {
+    fn remedy(&self) -> &'static str {
+        match self {
+            Problem::OnlyLoopback(_) => {
+                "give the name its real address in /etc/hosts, or set quorumListenOnAllIPs=true"
+            }
+            Problem::FirstNotLocal(_) => {
+                "correct the name, or set quorumListenOnAllIPs=true if the address is forwarded"
+            }
+            Problem::NoIpv4 => "give the name an IPv4 address, or remove the flag",
+        }
+    }
+}
+
+/// Adds a warning for each name of this member on which others may not reach it.
+pub fn check(loaded: &mut Loaded) {
+    let Some(settings) = &loaded.settings else { return };
+    let quorum = &settings.quorum;
+    let members = &quorum.ensemble.members;
+    let Some((id, own)) = quorum.my_id.and_then(|id| members.get_key_value(&id)) else { return };
+    if quorum.listen_on_all_ips || members.len() < 2 {
+        return;
+    }
+    let key = format!("server.{id}");
+    let line = loaded.keys.iter().rfind(|line| line.key == key);
+    let place = line
+        .map_or_else(|| Place::whole("start"), |line| Place { source: line.source.clone(), line: line.line });
+    for host in own.addresses.iter().map(|address| address.host.as_str()) {
+        // A literal address means what it says, and a name that all members share is an ensemble on one machine.
+        let is_shared =
+            members.values().all(|member| member.addresses.iter().any(|other| other.host == host));
+        if host.parse::<IpAddr>().is_ok() || is_shared {
+            continue;
+        }
+        // A name that cannot be resolved or bound at all is reported with the ports.
+        let Ok(resolved) = resolve(host, 0) else { continue };
+        let Ok(sockets) = Sockets::bind(Some(host), 0, settings.ip_stack) else { continue };
+        let resolved: Vec<IpAddr> = resolved.iter().map(SocketAddr::ip).collect();
+        let local: Vec<IpAddr> = sockets.addresses().map(|address| address.ip()).collect();
+        if let Some(problem) = problem(host, &resolved, &local, settings.ip_stack) {
+            loaded.findings.warn(&place, &key, format!("{host} {problem}"), problem.remedy());
+        }
+    }
+}
+
+/// `resolved` are all addresses of `host` with IPv4 first, and `local` those that the server listens on.
+fn problem(host: &str, resolved: &[IpAddr], local: &[IpAddr], stack: IpStack) -> Option<Problem> {
+    let first = *resolved.first()?;
+    // Debian and Ubuntu give the machine's own name the address 127.0.1.1 in /etc/hosts.
+    if resolved.iter().all(IpAddr::is_loopback) && !host.starts_with("localhost") {
+        Some(Problem::OnlyLoopback(first))
+    } else if !local.contains(&first) {
+        Some(Problem::FirstNotLocal(first))
+    } else if stack == IpStack::PreferIpv4 && first.is_ipv6() {
+        Some(Problem::NoIpv4)
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::Ipv4Addr;
+
+    const DEBIAN_OWN_NAME: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
+
+    #[test]
+    fn names_that_others_cannot_use_are_found() {
+        let ipv4: IpAddr = "192.0.2.1".parse().unwrap();
+        let ipv6: IpAddr = "2001:db8::1".parse().unwrap();
+        let loopback = [IpAddr::from(Ipv4Addr::LOCALHOST)];
+        let dual = |resolved: &[IpAddr], local: &[IpAddr]| problem("zk1", resolved, local, IpStack::Dual);
+        assert_eq!(
+            dual(&[DEBIAN_OWN_NAME], &[DEBIAN_OWN_NAME]),
+            Some(Problem::OnlyLoopback(DEBIAN_OWN_NAME))
+        );
+        assert_eq!(dual(&[DEBIAN_OWN_NAME, ipv4], &[DEBIAN_OWN_NAME, ipv4]), None);
+        assert_eq!(dual(&[ipv4, ipv6], &[ipv6]), Some(Problem::FirstNotLocal(ipv4)));
+        assert_eq!(dual(&[ipv4, ipv6], &[ipv4]), None);
+        assert_eq!(dual(&[ipv6], &[ipv6]), None);
+        assert_eq!(problem("zk1", &[ipv6], &[ipv6], IpStack::PreferIpv4), Some(Problem::NoIpv4));
+        assert_eq!(problem("localhost", &loopback, &loopback, IpStack::Dual), None);
+    }
+}
