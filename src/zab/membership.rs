@@ -22,7 +22,8 @@ use std::sync::Arc;
 pub struct Membership {
     me: ServerId,
     reconfig: bool,
-    /// Observes, until a configuration that lists the member says otherwise.
+    /// Whether the member observes. `peerType` decides only until a new configuration is activated: a member that
+    /// is missing from that one follows without a vote, as in ZooKeeper.
     observer: bool,
     active: Arc<Quorum>,
     last_seen: Arc<Quorum>,
@@ -114,7 +115,7 @@ impl Membership {
         let observer = quorum.observes(self.me);
         let part_changes = self.observer != observer;
         self.observer = observer;
-        if same_members(&before, &quorum) {
+        if same_members(&before, &quorum) && !part_changes {
             return Activated { changed: true, ..Activated::default() };
         }
         let Some(designated) = designated else {

@@ -154,6 +154,21 @@ pub fn is_back_before_it_is_missed(plan: &mut Plan) {
     plan.length = 10 * SECOND;
 }
 
+/// An observer is in the position of a joiner: it is missing from the configuration when it runs an election. Then it
+/// is added as a voter.
+fn observer_joins_as_voter(plan: &mut Plan) {
+    use crate::faults::{Fault, What};
+    (plan.shape.observers, plan.shape.reconfigures) = (1, true);
+    let who = plan.shape.voters;
+    let at = |seconds, what| Fault { at: seconds * SECOND, lasts: 0, what };
+    plan.faults = Some(vec![
+        at(5, What::Reconfigure { joins: None, leaves: Some(who), observer: false }),
+        at(10, What::Reset { who }),
+        at(15, What::Reconfigure { joins: Some(who), leaves: None, observer: false }),
+    ]);
+    plan.length = 20 * SECOND;
+}
+
 /// Several members, observers among them, and nothing goes wrong.
 pub fn calm(plan: &mut Plan) {
     plan.faults = Some(Vec::new());
@@ -303,6 +318,8 @@ pub const ALL: &[Scenario] = &[
     // Quorums, elections, liveness.
     row("ZOOKEEPER-1732: who looks is not heard by those who have a leader", "settled-silent", &["I15"], 2),
     row("ZOOKEEPER-1805: who looks does not hear those who have a leader", "settled-unheard", &["I15"], 0),
+    row("a joiner that started as an observer never votes", "joiner-keeps-observing", &["I15"], 0)
+        .shaped(observer_joins_as_voter),
     row("the vote is for the greatest number", "vote-by-number", HISTORY, 15),
     row("a proposal is committed without a quorum", "commit-without-quorum", &["I4"], 0),
     row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 36)

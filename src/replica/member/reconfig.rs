@@ -11,7 +11,7 @@
 use super::{Member, MemberOutput, Phase};
 use crate::config::quorum::Ensemble;
 use crate::replica::Standing;
-use crate::types::{Now, ServerId, Zxid};
+use crate::types::{Now, ServerId, Zxid, mutant};
 use std::sync::Arc;
 
 impl Member {
@@ -25,7 +25,7 @@ impl Member {
         }
     }
 
-    /// A configuration came into force. Does this member have to leave its role?
+    /// Activates a committed configuration. Returns whether this member has to leave its role.
     pub(super) fn activate(
         &mut self,
         ensemble: &Ensemble,
@@ -35,6 +35,11 @@ impl Member {
     ) -> bool {
         let activated = self.membership.activate(ensemble, led_by, designated, zxid);
         if activated.changed {
+            // A joiner that listed itself as an observer is missing from the ensemble's configuration. It must now
+            // follow without a vote, because a reconfiguration can only count on members that acknowledge proposals.
+            if !mutant::on("joiner-keeps-observing") {
+                self.election.set_observer(self.membership.observes());
+            }
             self.election.set_quorums(self.membership.quorums());
             let ensemble = ensemble.clone();
             self.outbox.push(MemberOutput::NewConfig { ensemble, active: true });

@@ -166,6 +166,11 @@ impl Election {
         self.quorums = quorums;
     }
 
+    /// Sets whether this member observes while the active configuration does not list it. At first `peerType` decides.
+    pub fn set_observer(&mut self, observer: bool) {
+        self.config.votes = !observer;
+    }
+
     /// A notification of `from`, whose number the connection vouches for.
     pub fn handle(&mut self, from: ServerId, note: &Notification, now: Instant) {
         self.lost.remove(&from);

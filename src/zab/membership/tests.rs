@@ -78,6 +78,13 @@ fn whoever_changes_its_part_leaves_and_takes_the_new_one_at_once() {
 }
 
 #[test]
+fn an_unlisted_observer_leaves_its_role_even_if_only_the_version_changes() {
+    let mut m = Membership::new(ServerId(4), &ensemble("1 2 3", 0), None, true, true);
+    assert!(activate(&mut m, &ensemble("1 2 3", V5), 3, None).leave);
+    assert!(!m.observes());
+}
+
+#[test]
 fn everybody_goes_to_the_designated_leader() {
     let new = ensemble("1 2", V5);
     let expected = [(1, PeerState::Following), (2, PeerState::Leading), (3, PeerState::Following)];

@@ -74,6 +74,12 @@ impl World {
                     p.epoch
                 ));
             }
+            // The leader's files do not say who votes after a promotion, or if they could not be written.
+            let process = self.machines[leader].process.as_ref();
+            let votes = process.is_some_and(|leader| leader.member.membership().active().votes(id(who)));
+            if votes && p.role == ServerRole::Observer {
+                return Some(format!("{} is a voter, and observes", id(who)));
+            }
         }
         let away = self.clients.iter().find(|c| c.phase != Phase::There || c.peeking);
         away.map(|c| format!("client {} has no session", c.number))

@@ -260,6 +260,8 @@ impl World {
         replica.server_id = who as u8 + 1;
         let mut config = MemberConfig::new(id(who), machine.ensemble.clone(), replica, seed);
         config.last_seen = machine.next.clone();
+        // As in a server, the member's own line decides `peerType`.
+        config.observer = machine.ensemble.observers().any(|number| number == who as u64 + 1);
         config.tick = Duration::from_nanos(TICK);
         (config.init_limit, config.sync_limit) = (INIT_LIMIT, SYNC_LIMIT);
         config.window = self.plan.shape.window;

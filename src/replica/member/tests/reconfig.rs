@@ -9,6 +9,9 @@ fn cluster(voters: i64) -> Cluster {
     Cluster::new(voters, |config| {
         config.replica.reconfig_enabled = true;
         config.replica.providers.skip_acl = true;
+        config.standalone_enabled = false;
+        // As in a server, the member's own line decides `peerType`.
+        config.observer = config.ensemble.observers().any(|id| id.cast_signed() == config.me.0);
     })
 }
 
@@ -62,8 +65,8 @@ impl Cluster {
     }
 
     /// Starts a member that knows the ensemble and itself.
-    fn join(&mut self, id: i64) {
-        let text = format!("{}\nserver.{id}=h{id}:2888:3888:participant\n", self.ensemble);
+    fn join(&mut self, id: i64, role: &str) {
+        let text = format!("{}\nserver.{id}=h{id}:2888:3888:{role}\n", self.ensemble);
         let text: String =
             text.lines().filter(|l| !l.starts_with("version")).map(|l| format!("{l}\n")).collect();
         self.files.insert(id, (Ensemble::parse(&text, false).unwrap(), None));
@@ -101,7 +104,7 @@ fn without_reconfig_the_configuration_stays_as_it_is() {
 fn a_member_joins_and_leaves_by_request_through_any_member() {
     let mut cluster = cluster(3);
     let leader = cluster.elect();
-    cluster.join(4);
+    cluster.join(4, "participant");
     cluster.pass(1000);
     let mut one = cluster.connect(1);
     let answer = reconfig(&mut cluster, &mut one, FOUR, "").expect("a reply through a follower");
@@ -121,6 +124,26 @@ fn a_member_joins_and_leaves_by_request_through_any_member() {
     cluster.elect();
     let mut four = cluster.connect(4);
     assert_eq!(cluster.create(&mut four, "/after"), Some(0));
+}
+
+#[test]
+fn a_joiner_that_lists_itself_as_an_observer_becomes_a_voter() {
+    for voters in [1, 3] {
+        let joiner = voters + 1;
+        let mut cluster = cluster(voters);
+        let leader = cluster.elect();
+        cluster.join(joiner, "observer");
+        cluster.elect();
+        assert_eq!(cluster.servers[&joiner].member.role(), ServerRole::Follower, "without a vote so far");
+        let mut client = cluster.connect(leader);
+        let line = format!("server.{joiner}=h{joiner}:2888:3888:participant;2181");
+        assert_eq!(reconfig(&mut cluster, &mut client, &line, "").map(|answer| answer.0), Some(0));
+        if voters > 1 {
+            cluster.kill(1);
+        }
+        assert_eq!(cluster.create(&mut client, "/needs-the-joiner"), Some(0));
+        cluster.agree();
+    }
 }
 
 #[test]
