@@ -30,6 +30,10 @@ pub const WAITING_PACKETS: usize = 4;
 /// new election begins.
 pub const DIAL_TRIES: u32 = 10;
 
+/// Time after the first attempt to connect to a leader from which a failed dial is not repeated, ms. The network layer
+/// makes several attempts for each dial, so the count alone would keep a member at a wrong leader for many seconds.
+pub const REDIAL_LEADER_MS: u64 = 1500;
+
 /// Half the pause before the second try to connect to a leader, ms; it doubles up to
 /// `leaderConnectDelayDuringRetryMs`. The leader knows of its election at most some messages later.
 pub const DIAL_FIRST_MS: u64 = 2;

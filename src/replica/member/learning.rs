@@ -10,7 +10,7 @@
 //!   learner's `initLimit`.
 
 use super::{Member, MemberInput, MemberOutput, Phase};
-use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES};
+use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES, REDIAL_LEADER_MS};
 use crate::peer::{PacketKind, PeerState};
 use crate::replica::{DiskOp, Event, ToLeader, Work};
 use crate::types::{Instant, LinkId, Now, ServerId, mutant};
@@ -36,6 +36,8 @@ pub(super) struct Learning {
     tries: u32,
     /// When dialling is given up.
     dial_until: Instant,
+    /// From this time on a failed dial ends the role.
+    redial_until: Instant,
     /// When to dial again; none while a dial or a connection is under way.
     dial_at: Option<Instant>,
 }
@@ -97,6 +99,7 @@ impl Member {
             served: false,
             tries: 0,
             dial_until: now.mono + pause + self.config.tick * ticks,
+            redial_until: now.mono + pause + Duration::from_millis(REDIAL_LEADER_MS),
             dial_at: None,
         }));
         self.tell_role(Some(vote.leader), *self.promises.current.get(), false, "elected");
@@ -182,7 +185,9 @@ impl Member {
         // The leader may know of its election a moment later: the first tries follow each other closely.
         let soon = Duration::from_millis(DIAL_FIRST_MS << l.tries.min(16));
         let at = now.mono + soon.min(self.config.dial_retry);
-        if l.heard || l.tries >= DIAL_TRIES || at >= l.dial_until {
+        // A follower opens its port for observers only after it has synchronized, so it is given all tries.
+        let is_overdue = l.master == l.leader && at >= l.redial_until;
+        if l.heard || l.tries >= DIAL_TRIES || at >= l.dial_until || is_overdue {
             let (master, phase) = (l.master, l.learner.phase_name());
             let hint = if l.served { "" } else { "; its log says if it turned this member away" };
             let why = format!("the connection to {master} ended during {phase}: {why}{hint}");

@@ -30,6 +30,7 @@ mod sites;
 mod snapshot;
 mod status;
 mod waiting;
+mod wrong_leader;
 
 #[cfg(test)]
 mod tests;
@@ -211,6 +212,7 @@ impl Member {
                 {
                     self.node.note(&Event::LeftByVoter);
                 }
+                self.leave_wrong_leader(from, &note, now);
                 self.hear_of_history(from, &note, now);
                 if !matches!(self.phase, Phase::Out { .. }) {
                     self.election.handle(from, &note, now.mono);

@@ -4,6 +4,7 @@ mod net;
 mod observers;
 mod reconfig;
 mod sites;
+mod wrong_leader;
 
 use super::*;
 use crate::jute::Reader;
