@@ -9,6 +9,7 @@
 //! * `connectToLearnerMasterLimit` bounds the way to a connection; how long the leader may take to speak is the
 //!   learner's `initLimit`.
 
+use super::learner_state::Learning;
 use super::{Member, MemberInput, MemberOutput, Phase};
 use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES, REDIAL_LEADER_MS};
 use crate::peer::{PacketKind, PeerState};
@@ -17,44 +18,6 @@ use crate::types::{Instant, LinkId, Now, ServerId, mutant};
 use crate::zab::Vote;
 use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, RelayConfig};
 use std::time::Duration;
-
-/// One time as a learner.
-#[derive(Debug)]
-pub(super) struct Learning {
-    pub learner: Learner,
-    pub leader: ServerId,
-    /// Whom it is connected to: the leader, or a follower that serves observers.
-    pub master: ServerId,
-    pub link: LinkId,
-    /// That connection stands.
-    connected: bool,
-    pub observer: bool,
-    /// The leader has said something.
-    pub heard: bool,
-    /// It got as far as to serve.
-    pub served: bool,
-    tries: u32,
-    /// When dialling is given up.
-    dial_until: Instant,
-    /// From this time on a failed dial ends the role.
-    redial_until: Instant,
-    /// When to dial again; none while a dial or a connection is under way.
-    dial_at: Option<Instant>,
-}
-
-impl Learning {
-    pub fn poll_timeout(&self) -> Instant {
-        match self.dial_at {
-            Some(at) => at,
-            None if !self.connected => self.dial_until.min(self.learner_timeout()),
-            None => self.learner_timeout(),
-        }
-    }
-
-    fn learner_timeout(&self) -> Instant {
-        self.learner.poll_timeout().unwrap_or(Instant(u64::MAX))
-    }
-}
 
 impl Member {
     pub(super) fn begin_learning(&mut self, vote: Vote, observer: bool, now: Now) {

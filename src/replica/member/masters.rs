@@ -9,14 +9,7 @@
 
 use super::Member;
 use crate::types::ServerId;
-use std::collections::VecDeque;
 use std::time::Duration;
-
-/// Members that are still to be tried.
-#[derive(Debug, Default)]
-pub(super) struct Masters {
-    left: VecDeque<ServerId>,
-}
 
 impl Member {
     /// Does this member serve observers while it learns?
