@@ -91,8 +91,7 @@ struct Line {
     text: String,
 }
 
-/// Lines of code of a module: comments and strings of documentation do not import anything;
-/// test modules (at the end of a file, or files named tests) may use what they like.
+/// The production code of a module: all lines except comments and test modules.
 fn lines(module: &str) -> Vec<Line> {
     let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut files = Vec::new();
@@ -103,36 +102,91 @@ fn lines(module: &str) -> Vec<Line> {
     collect(&src.join(module), &mut files);
     assert!(!files.is_empty(), "the module {module} has no files");
     files.sort();
+    let read = |file: &Path| fs::read_to_string(file).expect("a source file");
+    let tests: Vec<PathBuf> = files.iter().flat_map(|file| test_modules(file, &read(file))).collect();
     let mut out = Vec::new();
-    let tests = test_modules(&files);
     for file in files {
-        let text = fs::read_to_string(&file).expect("a source file");
-        let in_tests = file
-            .components()
-            .any(|c| tests.iter().any(|t| Path::new(c.as_os_str()).with_extension("") == Path::new(t)));
-        for (i, line) in text.lines().enumerate() {
-            if line.trim() == "#[cfg(test)]" || in_tests {
-                break;
-            }
-            if !line.trim_start().starts_with("//") {
-                out.push(Line { file: file.clone(), number: i + 1, text: line.to_owned() });
-            }
+        if tests.iter().any(|test| file.with_extension("").starts_with(test)) {
+            continue;
+        }
+        for (number, text) in production_lines(&read(&file)) {
+            out.push(Line { file: file.clone(), number, text: text.to_owned() });
         }
     }
     out
 }
 
-/// Modules that are compiled for tests alone: declared right behind `#[cfg(test)]`.
-fn test_modules(files: &[PathBuf]) -> Vec<String> {
-    let mut names = Vec::new();
-    for file in files {
-        let text = fs::read_to_string(file).expect("a source file");
-        for part in text.split("#[cfg(test)]\n").skip(1) {
-            let declared = part.lines().next().and_then(|l| l.strip_prefix("mod ")?.strip_suffix(';'));
-            names.extend(declared.map(str::to_owned));
+/// The numbered lines of a file, without comments and without the modules that are marked `#[cfg(test)]`.
+///
+/// This relies on rustfmt: an inline module ends with the first closing brace that has its indentation.
+fn production_lines(text: &str) -> Vec<(usize, &str)> {
+    let mut kept = Vec::new();
+    let mut lines = (1..).zip(text.lines());
+    let mut for_tests = false;
+    while let Some((number, line)) = lines.next() {
+        let code = line.trim_start();
+        if code.starts_with("//") {
+            continue;
+        }
+        if for_tests && declared_module(code).is_some() {
+            if code.ends_with('{') {
+                let end = format!("{}}}", &line[..line.len() - code.len()]);
+                lines.find(|(_, line)| *line == end).expect("the end of a test module");
+            }
+        } else {
+            kept.push((number, line));
+        }
+        for_tests = code == "#[cfg(test)]" || (for_tests && code.starts_with("#["));
+    }
+    kept
+}
+
+/// The name of the module that a line declares.
+fn declared_module(code: &str) -> Option<&str> {
+    let (visibility, rest) = code.split_once("mod ")?;
+    let is_declaration = visibility.is_empty() || visibility.starts_with("pub");
+    is_declaration.then(|| rest.trim_end_matches([';', '{', ' ']))
+}
+
+/// The files and folders, without extension, of the test modules that `file` declares.
+fn test_modules(file: &Path, text: &str) -> Vec<PathBuf> {
+    let folder = file.parent().expect("a folder");
+    let children = if file.ends_with("mod.rs") { folder.to_owned() } else { file.with_extension("") };
+    let mut found = Vec::new();
+    for item in text.split("#[cfg(test)]\n").skip(1) {
+        let line = item.lines().next().unwrap_or_default().trim_start();
+        if let Some(path) = line.strip_prefix("#[path = \"").and_then(|rest| rest.strip_suffix("\"]")) {
+            found.push(folder.join(path).with_extension(""));
+        } else if let Some(name) = declared_module(line).filter(|_| line.ends_with(';')) {
+            found.push(children.join(name));
         }
     }
-    names
+    found
+}
+
+#[test]
+fn only_test_modules_are_left_unchecked() {
+    let text = [
+        "#[cfg(test)]",
+        "mod tests;",
+        "use after_a_declaration;",
+        "#[cfg(test)]",
+        "mod inline {",
+        "    fn helper() {",
+        "    }",
+        "    use in_a_test;",
+        "}",
+        "use after_a_module;",
+        "#[cfg(test)]",
+        "#[path = \"other_tests.rs\"]",
+        "mod other;",
+        "mod production;",
+    ]
+    .join("\n");
+    let code: Vec<_> =
+        production_lines(&text).into_iter().filter(|(_, line)| !line.starts_with('#')).collect();
+    assert_eq!(code, [(3, "use after_a_declaration;"), (10, "use after_a_module;"), (14, "mod production;")]);
+    assert_eq!(test_modules(Path::new("a/b.rs"), &text), ["a/b/tests", "a/other_tests"].map(PathBuf::from));
 }
 
 fn collect(dir: &Path, out: &mut Vec<PathBuf>) {
