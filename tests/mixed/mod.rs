@@ -15,6 +15,8 @@ mod matrix;
 mod migration;
 mod observers;
 mod reconfiguration;
+mod session;
+mod workload;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
