@@ -4,6 +4,7 @@
 //! advance. A member that hangs, reorders replies, or skips or repeats a write fails the cell.
 
 use oxkeeper::error::Code;
+use oxkeeper::limits::EPHEMERALS_AT_ONCE;
 use oxkeeper::proto::{CreateKind, OpCode, Request, write_multi_end, write_multi_header};
 use oxkeeper::types::Acl;
 
@@ -139,12 +140,14 @@ impl<'a> Client<'a> {
     }
 
     fn run(mut self, rounds: usize) -> Result<usize, String> {
-        for _ in 0..rounds {
+        let large_close = self.random.below(rounds as u64) as usize;
+        for round in 0..rounds {
             for _ in 0..=self.random.below(PIPELINE) {
                 self.request()?;
             }
             self.check_version()?;
             match self.random.below(12) {
+                _ if round == large_close => self.replace_large_session()?,
                 0 | 1 => self.move_session()?,
                 2 => self.replace_session()?,
                 _ => {}
@@ -168,6 +171,8 @@ impl<'a> Client<'a> {
         let version = self.version;
         let session = &mut self.session;
         let fails = |code: Code| Expect::Code(code.number());
+        let create_op =
+            if self.has_create2 && self.random.below(2) == 0 { OpCode::Create2 } else { OpCode::Create };
         match self.random.below(16) {
             0..=3 => session.send(OpCode::Sync, &Request::Sync { path: home.into() }, OK),
             4 | 5 => {
@@ -178,8 +183,7 @@ impl<'a> Client<'a> {
             7 => session.send(OpCode::Create, &create(home, PERSISTENT), fails(Code::NodeExists)),
             8 => session.send(OpCode::Delete, &delete(&child), fails(Code::NoNode)),
             9 => {
-                let op = if self.has_create2 { OpCode::Create2 } else { OpCode::Create };
-                session.send(op, &create(&child, PERSISTENT), OK)?;
+                session.send(create_op, &create(&child, PERSISTENT), OK)?;
                 session.send(OpCode::Delete, &delete(&child), OK)
             }
             10 => session.send(OpCode::Create, &create(&child, EPHEMERAL | SEQUENTIAL), OK),
@@ -191,7 +195,7 @@ impl<'a> Client<'a> {
                 self.version += 1;
                 let parts = [
                     (OpCode::Check, Request::Check { path: home.into(), version }),
-                    (OpCode::Create, create(&child, SEQUENTIAL)),
+                    (create_op, create(&child, SEQUENTIAL)),
                     (OpCode::SetData, set(home, version)),
                 ];
                 session.send_record(OpCode::Multi, &multi(&parts), OK)
@@ -226,6 +230,21 @@ impl<'a> Client<'a> {
         self.session = Session::open(self.random.pick(self.addresses), self.session.last_zxid())?;
         let request = Request::Exists { path: ephemeral.into(), watch: false };
         self.session.send(OpCode::Exists, &request, Expect::Code(Code::NoNode.number()))
+    }
+
+    /// Closes a session with more ephemerals than our leader deletes in one transaction.
+    fn replace_large_session(&mut self) -> Result<(), String> {
+        let parent = format!("{}/large", self.home);
+        let child = format!("{parent}/ephemeral-");
+        self.session.send(OpCode::Create, &create(&parent, PERSISTENT), OK)?;
+        let parts: Vec<_> =
+            (0..100).map(|_| (OpCode::Create, create(&child, EPHEMERAL | SEQUENTIAL))).collect();
+        for _ in 0..=2 * EPHEMERALS_AT_ONCE / parts.len() {
+            self.session.send_record(OpCode::Multi, &multi(&parts), OK)?;
+        }
+        self.replace_session()?;
+        // This fails if any ephemeral is left.
+        self.session.send(OpCode::Delete, &delete(&parent), OK)
     }
 
     fn close(&mut self) -> Result<(), String> {

@@ -72,6 +72,11 @@ fn a_session_with_many_ephemerals_ends_in_portions() {
 }
 
 #[test]
+fn no_later_request_of_a_link_overtakes_a_large_close() {
+    assert_eq!(summary_of(2, large_session).leaders, 1);
+}
+
+#[test]
 fn the_notifications_of_one_transaction_are_queued_in_bounded_steps() {
     let summary = summary_of(0, fan_out);
     assert!(summary.leaders == 1 && summary.longest_wait_ms < 1000, "{summary:?}");

@@ -67,8 +67,13 @@ impl World {
     }
 
     fn member_of_crowd(&self) -> Option<usize> {
-        let behind_leader = usize::from(self.plan.shape.large_tables);
+        let behind_leader = usize::from(self.plan.shape.large_tables || self.closes_at_a_learner());
         self.book.leader().map(|leader| (leader + behind_leader) % self.machines.len())
+    }
+
+    /// Whether the close of the large session is forwarded, with another session's write after it on the same link.
+    fn closes_at_a_learner(&self) -> bool {
+        self.plan.shape.large_session && self.plan.seed % 4 == 2
     }
 
     fn crowd_connects(&mut self) {
@@ -164,6 +169,9 @@ impl World {
         let closes = self.plan.shape.large_session && self.plan.seed.is_multiple_of(2);
         if let Some(first) = self.crowd.conns.first().cloned().filter(|_| closes) {
             self.crowd_sends(&first, &frame(100, OpCode::CloseSession, &Request::CloseSession));
+        }
+        if let Some(second) = self.crowd.conns.get(1).cloned().filter(|_| self.closes_at_a_learner()) {
+            self.crowd_sends(&second, &creates(100, "/after-the-close", 1));
         }
         for conn in std::mem::take(&mut self.crowd.conns) {
             self.tell(self.crowd.who, MemberInput::Client(Input::Gone { conn }));
