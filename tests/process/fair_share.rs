@@ -138,6 +138,20 @@ fn a_long_queue_does_not_preserve_the_session_of_a_silent_client() {
 }
 
 #[test]
+fn a_queued_addauth_is_answered_after_the_writes_before_it() {
+    let (server, _other) = with_write_limit(5, &[]);
+    let mut batch = log_in(&server);
+    let mut out = sets(&mut batch, 12);
+    batch.put(&mut out, OpCode::Auth, |w| {
+        w.i32(0);
+        w.string(Some("digest"));
+        w.buffer(Some(b"another:secret"));
+    });
+    batch.send(&out).unwrap();
+    assert_eq!(codes(&mut batch, 13), [0; 13]);
+}
+
+#[test]
 fn a_full_queue_stops_reading_and_the_server_answers_pings_in_advance() {
     let (server, _other) = with_write_limit(1, &["tickTime=200", "maxSessionTimeout=3000"]);
     let mut batch = log_in(&server);

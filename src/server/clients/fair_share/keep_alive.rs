@@ -70,10 +70,13 @@ impl KeepAlive {
 
     /// Decides what the session needs. The caller must send the ping if one is needed.
     pub fn check(&mut self, reception: Reception, session_timeout: Duration, now: Instant) -> Liveness {
-        if reception != Reception::Reading {
+        if reception == Reception::Paused {
             self.heard = now;
         }
-        if now.since(self.heard) > session_timeout / 2 {
+        // A client that waits for its close cannot be told from one that has hung, so it gets more time, but not
+        // as much as the queue may need.
+        let patience = if reception == Reception::Closing { session_timeout } else { session_timeout / 2 };
+        if now.since(self.heard) > patience {
             return Liveness::Silent;
         }
         let interval = Self::interval(session_timeout);
@@ -132,5 +135,11 @@ mod tests {
     #[test]
     fn a_closing_client_need_not_ping() {
         assert_eq!(checks(Reception::Closing, |_, _| ()), "..p..p..");
+    }
+
+    #[test]
+    fn a_closing_client_is_kept_alive_for_one_timeout_only() {
+        let later = Instant::default() + TIMEOUT + Duration::from_millis(1);
+        assert_eq!(KeepAlive::default().check(Reception::Closing, TIMEOUT, later), Liveness::Silent);
     }
 }

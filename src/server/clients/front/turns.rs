@@ -252,6 +252,10 @@ impl Front {
         now: Now,
         batch: &mut Vec<CoreMessage>,
     ) -> Result<(), Blocked> {
+        // The reply to addauth is sent at once. kazoo gives up its session if that reply overtakes earlier ones.
+        if request::operation(body) == Some(OpCode::Auth) && conn.in_flight() > 0 {
+            return Err(Blocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
+        }
         match self.turn(client, state, conn, body, now).map_err(|_| Blocked::Closed)? {
             Turn::NotBefore(at) => Err(Blocked::Until(at)),
             Turn::Refused => {
