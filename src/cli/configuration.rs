@@ -69,6 +69,12 @@ impl Files for OnDisk {
     fn is_directory(&self, path: &Path) -> bool {
         path.is_dir()
     }
+
+    fn is_same(&self, one: &Path, other: &Path) -> bool {
+        // The parent of a bare file name is the empty path, which stands for the working directory.
+        let resolved = |path: &Path| Path::new(".").join(path).canonicalize().ok();
+        resolved(one).is_some_and(|one| Some(one) == resolved(other))
+    }
 }
 
 #[cfg(test)]

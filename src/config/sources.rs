@@ -36,6 +36,11 @@ pub trait Files {
     fn is_directory(&self, _path: &Path) -> bool {
         false
     }
+
+    /// Whether two paths lead to the same file or directory.
+    fn is_same(&self, one: &Path, other: &Path) -> bool {
+        one == other
+    }
 }
 
 /// What the server is started from.
@@ -187,7 +192,12 @@ impl Collected {
                 let debian = read_debian_files(folder, request, files, findings);
                 all.add_variables(&|name| debian.get(name).cloned(), &DEBIAN_FLAG_VARIABLES, findings);
                 for name in ENVIRONMENT_FILES {
-                    let environment = |name: &str| request.environment.get(name).cloned();
+                    // Debian's flags were added above. Expanding them here would add them a second time.
+                    let of_debian = |name: &str| debian.get(name).filter(|_| !FLAG_VARIABLES.contains(&name));
+                    let environment = |name: &str| match of_debian(name) {
+                        Some(Assigned(text, _)) => Some(text.clone()),
+                        None => request.environment.get(name).cloned(),
+                    };
                     let assigned = read_shell_file(&folder.join(name), &environment, files, findings);
                     all.add_variables(&|name| assigned.get(name).cloned(), &FLAG_VARIABLES, findings);
                 }
@@ -321,7 +331,7 @@ fn read_debian_files(
     }
     let environment = |name: &str| request.environment.get(name).cloned();
     let mut variables = read_shell_file(&path, &environment, files, findings);
-    if !variables.is_empty() && folder == Path::new(DEBIAN_CONFIG_DIRECTORY) {
+    if !variables.is_empty() && files.is_same(folder, Path::new(DEBIAN_CONFIG_DIRECTORY)) {
         let so_far =
             |name: &str| variables.get(name).map(|known| known.0.clone()).or_else(|| environment(name));
         let defaults = read_shell_file(Path::new(DEBIAN_DEFAULTS), &so_far, files, findings);

@@ -178,7 +178,7 @@ pub fn zoo_cfg(variables: &Variables, image: Image) -> Result<String, SetupError
     for (name, value) in variables.with_prefix("ZOO_CFG_") {
         if name == "EXTRA" {
             overrides.extend(unquote(value).split_whitespace().map(str::to_owned));
-        } else {
+        } else if !unquote(value).is_empty() {
             let value = one_line(&format!("ZOO_CFG_{name}"), value.trim_end_matches(['\n', '\r']))?;
             // Quotes may be part of a password.
             let is_secret = name.to_ascii_lowercase().contains("password");
@@ -286,6 +286,11 @@ pub fn jaas(variables: &Variables) -> Result<Option<String>, SetupError> {
         return Err(SetupError::PasswordsInFipsMode);
     }
     Ok(Some(text))
+}
+
+/// Whether a variable switches authentication by password on, for clients or for members.
+pub fn enables_passwords(variables: &Variables) -> bool {
+    SECTIONS.iter().any(|section| variables.is_enabled(section.switch).unwrap_or(false))
 }
 
 /// A value in a JAAS file.

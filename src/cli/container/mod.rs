@@ -101,9 +101,11 @@ fn serve(config: &Path, variables: Variables) -> Result<i32, SetupError> {
         level => level,
     };
     prepare(config, &variables, &Volumes::of_process())?;
+    let jaas = setup::unnamed_jaas_file(config, &variables)?;
+    let property = Vec::from_iter(jaas.map(|path| format!("{JAAS_PROPERTY}={}", path.display())));
     additions.warnings = variables.into_warnings().iter().map(ToString::to_string).collect();
     let args = ServeArgs {
-        config: ConfigArgs { config: vec![config.into()], property: Vec::new() },
+        config: ConfigArgs { config: vec![config.into()], property },
         logging: None,
         log_level,
         log_format: None,

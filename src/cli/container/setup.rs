@@ -11,12 +11,13 @@ use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use super::environment::{jaas, zoo_cfg};
+use super::environment::{enables_passwords, jaas, zoo_cfg};
 use super::layout::{Image, Layout, Volumes};
 use super::members::Members;
 use super::report::{SetupError, Warning};
 use super::variables::Variables;
 use crate::config::properties::parse_properties;
+use crate::config::sources::FLAG_VARIABLES;
 
 /// The name of the generated JAAS file, as in Bitnami's image.
 pub const JAAS_FILE: &str = "zoo_jaas.conf";
@@ -59,6 +60,22 @@ pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Resul
         return Ok(());
     }
     prepare_id(&data.join("myid"), &Members::of(&keys), variables)
+}
+
+/// The JAAS file that the variables ask for, where neither `config` nor the flags name one. It is generated if it is
+/// missing. This covers containers in which only one of zoo.cfg and the JAAS file is mounted.
+pub fn unnamed_jaas_file(config: &Path, variables: &Variables) -> Result<Option<PathBuf>, SetupError> {
+    let in_flags = |name| variables.list(name).is_ok_and(|flags| flags.contains(JAAS_PROPERTY));
+    let is_named = read_keys(config).contains_key(JAAS_PROPERTY) || FLAG_VARIABLES.into_iter().any(in_flags);
+    if is_named || !enables_passwords(variables) {
+        return Ok(None);
+    }
+    let path = config_directory(variables)?.join(JAAS_FILE);
+    if !path.exists() {
+        let Some(users) = jaas(variables)? else { return Ok(None) };
+        create_file(&path, &users)?;
+    }
+    Ok(Some(path))
 }
 
 fn generate(

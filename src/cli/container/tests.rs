@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::layout::Volumes;
 use super::report::{SetupError, Warning};
-use super::setup::{JAAS_FILE, prepare, read_keys};
+use super::setup::{JAAS_FILE, prepare, read_keys, unnamed_jaas_file};
 use super::variables::Variables;
 use super::{client_login, config_file};
 use crate::cli::configuration::OnDisk;
@@ -90,6 +90,26 @@ fn started(mounts: &[&str], given: &[(&str, &str)]) -> Container {
     let container = Container::new(mounts);
     container.start(given).unwrap();
     container
+}
+
+#[test]
+fn passwords_are_used_when_only_one_of_the_two_files_is_mounted() {
+    let users = [("ZOO_SERVER_USERS", "bob"), ("ZOO_SERVER_PASSWORDS", "pw")];
+    for (mounted, more) in [("conf/zoo.cfg", &users[..]), ("conf/zoo_jaas.conf", &[])] {
+        let container = Container::new(&[]);
+        container.write(mounted, "");
+        let conf = container.path("conf");
+        let given = [more, &[("ZOO_ENABLE_AUTH", "yes"), ("ZOO_CONF_DIR", conf.to_str().unwrap())]].concat();
+        container.start(&given).unwrap();
+        let jaas = unnamed_jaas_file(&conf.join("zoo.cfg"), &variables(&given)).unwrap();
+        assert_eq!(jaas, Some(conf.join(JAAS_FILE)), "{mounted}");
+        assert!(conf.join(JAAS_FILE).exists());
+    }
+}
+
+#[test]
+fn an_empty_override_counts_as_unset() {
+    started(&[], &[("ZOO_CFG_maxClientCnxns", "")]).assert_loads();
 }
 
 #[test]

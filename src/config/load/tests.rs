@@ -544,6 +544,15 @@ fn debians_environment_file_names_the_jaas_file() {
 }
 
 #[test]
+fn java_env_sees_the_variables_of_debians_environment_file() {
+    let files = [
+        ("/etc/zookeeper/conf/environment", "HEAP=2g"),
+        ("/etc/zookeeper/conf/java.env", "JVMFLAGS=-Xmx$HEAP"),
+    ];
+    assert_eq!(load_in(DEBIAN, &files).ignored_flags[0].flag, "-Xmx2g");
+}
+
+#[test]
 fn debians_defaults_file_overrides_its_environment_file_and_no_other() {
     let flags = |folder: &str, defaults: &str| {
         let environment = format!("{folder}/environment");
