@@ -76,7 +76,7 @@ boot() { # boot RELEASE
 dependencies_resolve() { # dependencies_resolve RELEASE
     local depends
     depends=$(dpkg-deb -f dist/*_"$ARCH".deb Depends)
-    mmdebstrap --simulate --variant=custom --arch="$ARCH" "$1" /dev/null "deb $(mirror) $1 main" \
+    mmdebstrap --simulate --skip=check/qemu --variant=custom --arch="$ARCH" "$1" /dev/null "deb $(mirror) $1 main" \
         --include="$(sed -E 's/ *\([^)]*\)//g; s/ \|[^,]*//g; s/ //g' <<< "$depends")"
 }
 
