@@ -7,7 +7,7 @@
 //! * A log without room acknowledges nothing: the member is out until the log can go on, be it that nothing may grow
 //!   yet. A leader whose room is short hands over, once.
 
-use super::{Member, Phase};
+use super::{Member, Phase, RoleEnd};
 use crate::disk::Durable;
 use crate::replica::{DiskDone, DiskOp, Recovered, StorageState};
 use crate::types::{Now, Zxid};
@@ -49,7 +49,7 @@ impl Member {
                 self.relearn = true;
                 match self.phase {
                     Phase::Learning(_) => self.learner_input(LearnerInput::NotTruncated(why), now.mono),
-                    Phase::Settling { reloading: true } => self.look("the log could not be cut", now),
+                    Phase::Settling { reloading: true } => self.look(now),
                     _ => {}
                 }
             }
@@ -62,7 +62,7 @@ impl Member {
             DiskDone::Failed(why) => {
                 self.storage = StorageState::Failed;
                 self.node.handle_storage(StorageState::Failed);
-                self.leave(false, format!("the storage failed: {why}"), now);
+                self.leave(RoleEnd::StorageFailed(Some(why)), now);
             }
         }
     }
@@ -89,7 +89,7 @@ impl Member {
                 self.tail.clear();
                 // One that a role asked for is followed by Settled.
                 if matches!(self.phase, Phase::Settling { reloading: true }) {
-                    self.look("the log is settled", now);
+                    self.look(now);
                 }
             }
         }
@@ -101,7 +101,7 @@ impl Member {
             self.node.handle_storage(state);
         }
         match state {
-            StorageState::Failed => self.leave(false, "the storage failed", now),
+            StorageState::Failed => self.leave(RoleEnd::StorageFailed(None), now),
             StorageState::Full if waiting > 0 => self.out_of_room(now),
             StorageState::Full if matches!(self.phase, Phase::Out { full: true }) => self.has_room(),
             StorageState::Full => self.short_of_room(now),
@@ -123,7 +123,7 @@ impl Member {
     /// Nothing more can be logged.
     fn out_of_room(&mut self, now: Now) {
         if !matches!(self.phase, Phase::Settling { .. } | Phase::Out { .. }) {
-            self.leave(true, "the log has no room", now);
+            self.leave(RoleEnd::DiskFull, now);
         }
     }
 

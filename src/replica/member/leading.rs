@@ -6,7 +6,7 @@
 //! * A snapshot for a learner is taken when everything that is committed is applied.
 //! * While the leadership is handed over nothing is admitted.
 
-use super::{LinkItem, Member, MemberInput, MemberOutput, OpenSnapshot, Phase};
+use super::{LinkItem, Member, MemberInput, MemberOutput, OpenSnapshot, Phase, RoleEnd};
 use crate::limits::TOUCHES_A_STEP;
 use crate::peer::{Packet, PacketKind, PeerState, Touch};
 use crate::replica::{DiskOp, Event};
@@ -110,7 +110,7 @@ impl Member {
         }
         let Phase::Leading(_) = self.phase else { return true };
         if let Some(why) = self.node.step_down() {
-            self.end_role(why, now);
+            self.end_role(RoleEnd::SteppedDown(why.to_owned()), now);
             return true;
         }
         worked
@@ -168,10 +168,10 @@ impl Member {
                 self.transferred(Ok(()));
             }
             LeaderOutput::Kept(why) => self.kept(why, now),
-            LeaderOutput::StepDown(why) if self.stopping => self.leave(false, why, now),
+            LeaderOutput::StepDown(why) if self.stopping => self.leave(RoleEnd::SteppedDown(why), now),
             LeaderOutput::StepDown(why) => {
                 self.transferred(Err(format!("the leader stepped down: {why}")));
-                self.end_role(why, now);
+                self.end_role(RoleEnd::SteppedDown(why), now);
             }
         }
     }
@@ -272,13 +272,13 @@ impl Member {
             return;
         }
         self.transferred(Ok(()));
-        self.leave(false, "the server stops", now);
+        self.leave(RoleEnd::Stopping, now);
     }
 
     fn kept(&mut self, why: String, now: Now) {
         self.transferred(Err(why));
         if self.stopping {
-            return self.leave(false, "the server stops", now);
+            return self.leave(RoleEnd::Stopping, now);
         }
         self.release_held(now);
     }

@@ -10,7 +10,7 @@
 //!   learner's `initLimit`.
 
 use super::learner_state::Learning;
-use super::{Member, MemberInput, MemberOutput, Phase};
+use super::{Member, MemberInput, MemberOutput, Phase, RoleEnd};
 use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES, REDIAL_LEADER_MS};
 use crate::peer::{PacketKind, PeerState};
 use crate::replica::{DiskOp, Event, ToLeader, Work};
@@ -151,10 +151,9 @@ impl Member {
         // A follower opens its port for observers only after it has synchronized, so it is given all tries.
         let is_overdue = l.master == l.leader && at >= l.redial_until;
         if l.heard || l.tries >= DIAL_TRIES || at >= l.dial_until || is_overdue {
-            let (master, phase) = (l.master, l.learner.phase_name());
-            let hint = if l.served { "" } else { "; its log says if it turned this member away" };
-            let why = format!("the connection to {master} ended during {phase}: {why}{hint}");
-            return self.end_role(why, now);
+            let phase = l.learner.phase_name();
+            let end = RoleEnd::LinkLost { master: l.master, phase, served: l.served, cause: why.to_owned() };
+            return self.end_role(end, now);
         }
         l.dial_at = Some(at);
     }
@@ -164,8 +163,8 @@ impl Member {
         if l.dial_at.is_some_and(|at| now.mono >= at) {
             self.dial();
         } else if l.dial_at.is_none() && !l.connected && now.mono >= l.dial_until {
-            let why = format!("no connection to {} within connectToLearnerMasterLimit", l.master);
-            self.end_role(why, now);
+            let end = RoleEnd::Unreachable(l.master);
+            self.end_role(end, now);
         } else {
             l.learner.timeout(now.mono);
         }
@@ -189,8 +188,8 @@ impl Member {
         let Phase::Learning(_) = self.phase else { return true };
         // One that learns anew differs until it is replaced.
         if let Some(divergence) = self.node.divergence().filter(|_| !self.relearn) {
-            let why = divergence.to_string();
-            self.end_role(why, now);
+            let end = RoleEnd::Diverged(divergence.to_string());
+            self.end_role(end, now);
             return true;
         }
         worked
@@ -225,7 +224,7 @@ impl Member {
                 }
                 Ok(()) if l.observer && mutant::on("observer-unlogged") => {}
                 Ok(()) => self.outbox.disk(DiskOp::Append(proposal)),
-                Err(why) => self.end_role(why, now),
+                Err(why) => self.end_role(RoleEnd::LeftLeader(why), now),
             },
             LearnerOutput::Truncate(zxid) => self.replace_history(DiskOp::Truncate(zxid)),
             LearnerOutput::Install(_) => self.replace_history(DiskOp::Install { link }),
@@ -241,13 +240,13 @@ impl Member {
             LearnerOutput::ConfigActive { ensemble, designated } => {
                 let zxid = self.node.committed();
                 if self.activate(&ensemble, Some(leader), designated, zxid) {
-                    self.end_role("the new configuration changes the leader or this member's part", now);
+                    self.end_role(RoleEnd::Reconfigured, now);
                 }
             }
             LearnerOutput::ToObserver { link, item } => self.send_item(link, item, now),
             LearnerOutput::HangUp { link, why } => self.outbox.hang_up(link, why),
             LearnerOutput::FindInLog { link, zxid } => self.outbox.disk(DiskOp::Find { link, zxid }),
-            LearnerOutput::Leave(why) => self.end_role(why, now),
+            LearnerOutput::Leave(why) => self.end_role(RoleEnd::LeftLeader(why), now),
         }
     }
 

@@ -13,7 +13,7 @@
 //! * One that never adopted an epoch has no such way out ([`Promises::is_unadopted`]).
 //! * With `selfRepair` an empty database votes in a new ensemble alone: see [`Member::hear_of_history`].
 
-use super::{Member, MemberOutput, Phase};
+use super::{Member, MemberOutput, Phase, RoleEnd};
 use crate::disk::Durable;
 use crate::peer::{Notification, PeerState};
 use crate::replica::DiskOp;
@@ -27,8 +27,8 @@ const READ_ONLY_AFTER: Duration = Duration::from_millis(2000);
 
 impl Member {
     /// A role ends: its connections close, its clients go, the disk completes.
-    pub(super) fn end_role(&mut self, why: impl Into<String>, now: Now) {
-        let why = why.into();
+    pub(super) fn end_role(&mut self, end: RoleEnd, now: Now) {
+        let why = end.to_string();
         match std::mem::replace(&mut self.phase, Phase::Settling { reloading: false }) {
             Phase::Leading(leader) => {
                 for link in leader.links() {
@@ -46,6 +46,7 @@ impl Member {
                 return;
             }
         }
+        self.role_end = end;
         self.election.resign();
         self.node.look(now);
         if let Some(divergence) = self.node.divergence() {
@@ -73,7 +74,7 @@ impl Member {
         if mutant::on("memory-kept") {
             self.window = crate::zab::Window::new(self.config.window, self.window.end(), Vec::new());
             self.tail.clear();
-            return self.look("the log is settled", now);
+            return self.look(now);
         }
         if !self.node.fast_forward(&last) {
             self.settling = Some(last);
@@ -87,7 +88,7 @@ impl Member {
         }
         let tree = self.node.shared().store().tree.last_zxid();
         if tree == end.max(Zxid::ZERO) && self.window.end() == tree {
-            self.look("the log is settled", now);
+            self.look(now);
         } else {
             // Applied, and given up for want of room: as the disk has it.
             self.phase = Phase::Settling { reloading: true };
@@ -96,16 +97,16 @@ impl Member {
     }
 
     /// Looks for a leader.
-    pub(super) fn look(&mut self, why: &str, now: Now) {
+    pub(super) fn look(&mut self, now: Now) {
         if self.stopping {
-            return self.leave(false, "the server stops", now);
+            return self.leave(RoleEnd::Stopping, now);
         }
         if self.take_designated_role(now) {
             return;
         }
         let delay = u64::try_from(self.config.observer_delay.as_millis()).unwrap_or(u64::MAX);
         let pause = if self.membership.observes() { self.draw(delay) } else { 0 };
-        if pause > 0 && why != "the server starts" {
+        if pause > 0 && self.role_end != RoleEnd::Started {
             self.phase = Phase::Pausing { until: now.mono + Duration::from_millis(pause) };
         } else {
             self.election_begins(now);
@@ -213,9 +214,11 @@ impl Member {
         }
     }
 
-    /// Takes no part any more. `full`: until there is room.
-    pub(super) fn leave(&mut self, full: bool, why: impl Into<String>, now: Now) {
-        let why = why.into();
+    /// Stops taking part in the ensemble: for good, or after [`RoleEnd::DiskFull`] until there is room.
+    pub(super) fn leave(&mut self, end: RoleEnd, now: Now) {
+        let why = end.to_string();
+        let full = end == RoleEnd::DiskFull;
+        self.role_end = end;
         self.settling = None;
         self.election.resign();
         match std::mem::replace(&mut self.phase, Phase::Out { full }) {

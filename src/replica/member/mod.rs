@@ -54,6 +54,7 @@ use crate::zab::sites::Sites;
 use crate::zab::{Election, ElectionConfig, Promises, Proposal, Vote, Window};
 use learner_state::{Learning, Masters};
 use outbox::Outbox;
+use role::RoleEnd;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,6 +92,8 @@ pub struct Member {
     sites: Option<Box<Sites>>,
     election: Election,
     phase: Phase,
+    /// Why the last role ended.
+    role_end: RoleEnd,
     /// The vote that gave it its role.
     vote: Vote,
     /// What was committed of late; with the role while there is one.
@@ -160,6 +163,7 @@ impl Member {
             node: Node::member(config.replica.clone(), recovered, now, observer),
             election: Election::new(election, membership.quorums()),
             phase: Phase::Settling { reloading: false },
+            role_end: RoleEnd::Started,
             vote: Vote { leader: ServerId::NOBODY, zxid: Zxid::ZERO, peer_epoch: -1, election_epoch: -1 },
             window: Window::new(config.window, end, window),
             tail: VecDeque::new(),
@@ -195,7 +199,7 @@ impl Member {
             true => {
                 member.phase = Phase::Pausing { until: now.mono + Duration::from_millis(2 * HEARTBEAT_MS) }
             }
-            false => member.look("the server starts", now),
+            false => member.look(now),
         }
         member.work(now);
         member

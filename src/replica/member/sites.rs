@@ -7,7 +7,7 @@
 //! * A leader stays within the epochs of its generation.
 //! * The history of an earlier generation is copied aside before a leader cuts or replaces it.
 
-use super::{Member, MemberOutput, Phase};
+use super::{Member, MemberOutput, Phase, RoleEnd};
 use crate::limits::HEARTBEAT_MS;
 use crate::peer::{Heartbeat, Position};
 use crate::replica::DiskOp;
@@ -105,10 +105,10 @@ impl Member {
 
     fn enter_generation(&mut self, now: Now) {
         let Some(sites) = &self.sites else { return };
-        let site = if sites.generation().is_of_second_site() { "second" } else { "first" };
-        let why = format!("the {site} site is promoted: generation {} begins", sites.generation());
+        let end = RoleEnd::Promoted(sites.generation());
+        let why = end.to_string();
         self.transferred(Err(why.clone()));
-        self.end_role(why.as_str(), now);
+        self.end_role(end, now);
         self.take_voters();
         if let Phase::Looking { .. } | Phase::Pausing { .. } = self.phase {
             self.election.resign();

@@ -1,9 +1,9 @@
 //! Leaves an elected leader that is not going to lead.
 //!
 //! Members conclude an election independently. One may elect a candidate just before a better vote reaches that
-//! candidate, which then follows somebody else and never opens its quorum port.
+//! candidate, which then follows another member and never opens its quorum port.
 
-use super::{Member, Phase};
+use super::{Member, Phase, RoleEnd};
 use crate::peer::Notification;
 use crate::types::{Now, ServerId};
 
@@ -15,7 +15,7 @@ impl Member {
         // final, unless it is left over from an earlier round. A leader that a reconfiguration designated has no round.
         let is_current = (0..=note.election_epoch).contains(&self.vote.election_epoch);
         if from == learning.leader && !learning.heard && note.leader != from && is_current {
-            self.end_role(format!("the elected leader {from} supports {}", note.leader), now);
+            self.end_role(RoleEnd::WrongLeader { elected: from, supports: note.leader }, now);
         }
     }
 }
