@@ -218,6 +218,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no data that it may trust and finds no leader to learn from: look whether a majority of the others serves"
+      - alert: OxkeeperLeaderRefused
+        expr: oxkeeper_leader_refused > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has committed transactions that the leader lacks: its log says how to keep them"
       - alert: OxkeeperFilesWereDamaged
         expr: oxkeeper_damaged_sets_kept > 0
         labels: {severity: warning}

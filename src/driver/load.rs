@@ -7,6 +7,7 @@
 use super::exact::ExactFrom;
 use crate::disk::{Disk, Durable};
 use crate::limits::PROGRESS_EVERY;
+use crate::replica::member::Integrity;
 use crate::replica::{DigestDifference, Rebuild, Recovered};
 use crate::storage::ZxidDigest;
 use crate::storage::names::SnapshotFile;
@@ -55,6 +56,18 @@ pub struct MemberFiles<D: Disk> {
     pub window: Vec<Proposal>,
     /// Why the files cannot be used: the member begins without a history, and they are left as they are for now.
     pub damage: Option<StorageError>,
+}
+
+impl<D: Disk> MemberFiles<D> {
+    /// The condition of the files, which decides whether the member may vote.
+    pub fn integrity(&self) -> Integrity {
+        match (self.start.last < Zxid::ZERO, &self.damage) {
+            (true, Some(_)) => Integrity::Damaged,
+            (true, None) => Integrity::Missing,
+            (false, _) if self.start.doubtful => Integrity::Doubtful,
+            (false, _) => Integrity::Intact,
+        }
+    }
 }
 
 /// How far a start is.

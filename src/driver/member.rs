@@ -57,6 +57,8 @@ pub struct MemberWorker<D: Disk> {
     installed: Option<(Zxid, Option<Proposal>)>,
     /// Where history ends.
     last: Durable<Zxid>,
+    /// A committed zxid that [`MemberWorker::refresh`] has yet to record.
+    committed: Option<Zxid>,
     /// The failure was told.
     told: bool,
     /// How the storage is, as it was told last: that there is room again is told whatever had none.
@@ -99,6 +101,7 @@ impl<D: Disk> MemberWorker<D> {
             staged: None,
             installed: None,
             last,
+            committed: None,
             told: false,
             said: StorageState::Good,
             starved: false,
@@ -150,7 +153,17 @@ impl<D: Disk> MemberWorker<D> {
 
     /// Carries out what waits and `ops`, as far as there is room; `ops` is empty afterwards.
     pub fn handle(&mut self, ops: &mut Vec<DiskOp>) -> Vec<DiskDone> {
-        self.waiting.extend(ops.drain(..));
+        for op in ops.drain(..) {
+            match op {
+                // Kept out of the queue, where it would split a group commit in two.
+                DiskOp::Committed(zxid) => self.committed = Some(zxid),
+                DiskOp::Truncate(_) | DiskOp::Install { .. } => {
+                    self.committed = None;
+                    self.waiting.push_back(op);
+                }
+                op => self.waiting.push_back(op),
+            }
+        }
         let mut done = Vec::new();
         self.work(&mut done);
         done
@@ -247,7 +260,9 @@ impl<D: Disk> MemberWorker<D> {
 
     fn one(&mut self, op: &DiskOp) -> Result<DiskDone> {
         match *op {
-            DiskOp::Append(_) | DiskOp::Find { .. } => Err(StorageError::bug("this operation stands alone")),
+            DiskOp::Append(_) | DiskOp::Find { .. } | DiskOp::Committed(_) => {
+                Err(StorageError::bug("this operation stands alone"))
+            }
             DiskOp::Accepted(epoch) => {
                 self.set_damage_aside()?;
                 self.epochs()?.set_accepted(epoch).map(DiskDone::Accepted)
@@ -260,6 +275,10 @@ impl<D: Disk> MemberWorker<D> {
             }
             DiskOp::Preserve(generation) => {
                 self.worker.storage().preserve(generation).map(DiskDone::Preserved)
+            }
+            DiskOp::Copy(last) => self.worker.storage().copy(last).map(DiskDone::Preserved),
+            DiskOp::KeepTail(ref tail) => {
+                Ok(DiskDone::TailKept(self.worker.storage().keep_tail(tail).map_err(|e| e.to_string())))
             }
             DiskOp::Truncate(to) => self.truncate(to),
             DiskOp::Install { link } => self.install(link),
@@ -341,6 +360,18 @@ impl<D: Disk> MemberWorker<D> {
     fn find(&self, link: LinkId, zxid: Zxid) -> Option<DiskDone> {
         let search = LogSearch::new(self.worker.storage(), link, zxid, self.rules.snapshot_size_factor);
         self.in_background(BackgroundWork::Search(search))
+    }
+
+    /// Updates the durable marks and the committed zxid on disk. Called about once a second, and at the end.
+    pub fn refresh(&mut self) {
+        if self.worker.failure().is_some() {
+            return;
+        }
+        match self.worker.storage_mut().refresh(self.committed) {
+            Ok(()) => self.committed = None,
+            Err(e) if e.is_full() => {}
+            Err(e) => self.worker.fail(e),
+        }
     }
 
     /// The log is idle, or ends: the durable marks become exact.

@@ -22,3 +22,13 @@ pub const PROGRESS_LOGGED_MS: u64 = 5000;
 
 /// Znodes or sessions that are freed where they were replaced, within a millisecond; more go to a thread of their own.
 pub const FREED_AT_ONCE: usize = 1 << 14;
+
+/// How often a member passes its highest committed zxid to the disk, in ms. After a restart, transactions committed
+/// later than the last record are not protected from a leader that lacks them.
+pub const COMMIT_RECORD_MS: u64 = 500;
+
+/// Files of each kind that are kept in `oxkeeper/cut`. The one with the lowest zxid makes room for a new one.
+pub const CUT_FILES: usize = 8;
+
+/// Largest file in `oxkeeper/cut`, in bytes. A longer tail is saved up to this size.
+pub const CUT_FILE_BYTES: usize = 16 << 20;

@@ -71,6 +71,8 @@ own! {
     skip_acl_enabled Gauge "1 while no ACL is checked (skipACL).";
     relearning Gauge "1 while this member has no data that it may trust, and does not vote before it has learned them from a leader.";
     damaged_sets_kept Gauge "Sets of damaged files that were set aside in the data directories (version-2.damaged-*).";
+    damaged_tails_kept Gauge "Ends of the log that a start cut off although they may have been acknowledged (oxkeeper/cut/damaged.*).";
+    leader_refused Gauge "1 while this member refuses to follow a leader that lacks committed transactions.";
     site_generation Gauge "Promotions so far: the first site votes while it is even, the second while it is odd.";
     site_unconfirmed Gauge "1 while this member does not vote because the other site may have been promoted.";
     site_lag_seconds Gauge "At the standby site: whole seconds since the own copy was last known to be complete.";

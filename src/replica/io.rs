@@ -24,6 +24,12 @@ pub enum DiskOp {
     Current(u32),
     /// Copy the history aside, because a leader of this generation is about to cut or replace it.
     Preserve(Generation),
+    /// Copy the history aside, which ends at this zxid, because the leader may lack committed transactions of it.
+    Copy(Zxid),
+    /// Save these transactions, which are about to be removed from the log. Failing to do so is no failure of the disk.
+    KeepTail(Vec<Proposal>),
+    /// The log is committed up to here. This is recorded later, without a sync, and is not answered.
+    Committed(Zxid),
     /// Take back every transaction behind this zxid, and read the database anew.
     Truncate(Zxid),
     /// Put the snapshot that this link brought in place of everything there is.
@@ -86,8 +92,10 @@ pub enum DiskDone {
     },
     /// To [`DiskOp::Keep`]: where the evidence is, or why it could not be kept.
     Kept(Result<PathBuf, String>),
-    /// To [`DiskOp::Preserve`]: where the copy is.
+    /// To [`DiskOp::Preserve`] and [`DiskOp::Copy`]: where the copy is.
     Preserved(PathBuf),
+    /// To [`DiskOp::KeepTail`]: where the transactions are, or why they could not be saved.
+    TailKept(Result<PathBuf, String>),
     /// To [`DiskOp::Settle`].
     Settled {
         /// The end of the log: nothing is under way behind it.

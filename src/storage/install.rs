@@ -10,8 +10,8 @@
 use super::error::{Result, StorageError};
 use super::mark::Marks;
 use super::names::{self, Dirs};
-use super::set_aside;
 use super::snapshot::{SnapshotWriter, ZxidDigest};
+use super::{committed, log_witness, set_aside};
 use crate::disk::{Disk, Durable};
 use crate::types::Zxid;
 
@@ -33,6 +33,7 @@ pub(super) fn install<D: Disk>(
     tail: Tail,
 ) -> Result<Durable<Zxid>> {
     let zxid = writer.zxid();
+    committed::forget_after(disk, dirs, Zxid::ZERO)?;
     // The switch: with this mark and the snapshot's name both durable, the old history is void.
     marks.change(|m| m.installing = Some(zxid));
     marks.write(true)?;
@@ -46,6 +47,7 @@ pub(super) fn install<D: Disk>(
     });
     marks.write(true)?;
     marks.write(true)?;
+    log_witness::record(disk, dirs, marks)?;
     set_aside::learned(disk, dirs)?;
     Ok(durable.map(|_| zxid))
 }

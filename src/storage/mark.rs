@@ -238,6 +238,11 @@ impl<D: Disk> Marks<D> {
         Ok(())
     }
 
+    /// Writes the marks if they have changed, without a sync.
+    pub fn refresh(&mut self) -> Result<()> {
+        if self.stale { self.write(false) } else { Ok(()) }
+    }
+
     /// Makes both copies say the same, durably. Nothing to do when they do already.
     pub fn settle(&mut self) -> Result<()> {
         if self.stale || self.unsynced {

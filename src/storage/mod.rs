@@ -10,10 +10,13 @@
 //! * ZooKeeper can read the directories at any moment, and take them over.
 //! * After the first failed write or sync the storage latches ([`Health::Failed`]).
 
+mod committed;
+pub mod cut;
 pub mod epoch;
 pub mod error;
 pub mod install;
 pub mod log;
+mod log_witness;
 pub mod mark;
 pub mod names;
 mod preserve;

@@ -1,7 +1,7 @@
-//! Copies a member's history aside before the leader of a promoted site replaces it.
+//! Copies a member's history aside when it may hold acknowledged writes that the leader lacks.
 //!
-//! It may hold acknowledged writes that never reached that site. The copy `dataDir/before-promotion-<generation>` has
-//! the layout of a data directory, so `oxkeeper diff` and `oxkeeper dump` read it.
+//! The copy is `dataDir/before-promotion-<generation>` after a promotion, and `dataDir/before-resync-<zxid>` otherwise.
+//! It has the layout of a data directory, so `oxkeeper diff` and `oxkeeper dump` read it.
 //!
 //! # Invariants
 //!
@@ -13,16 +13,15 @@ use super::names::{self, Dirs};
 use super::snapshot::find_valid;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::STORAGE_READ_BUFFER;
-use crate::types::Generation;
 use std::io;
 use std::path::{Path, PathBuf};
 
-const README: &str = "This server held these data before the other site was promoted. Compare them with the ensemble by \
+const README: &str = "This server held these data when it met a leader that may lack some. Compare them with the ensemble by \
     `oxkeeper diff`, then remove this directory.\n";
 
 /// Copies the newest snapshot and the logs behind it.
-pub(super) fn preserve<D: Disk>(disk: &D, dirs: &Dirs, generation: Generation) -> Result<PathBuf> {
-    let root = dirs.data().join(format!("before-promotion-{generation}"));
+pub(super) fn preserve<D: Disk>(disk: &D, dirs: &Dirs, name: &str) -> Result<PathBuf> {
+    let root = dirs.data().join(name);
     let failed = |e| StorageError::io("cannot keep the old history in", &root, &e);
     let (readme, folder) = (root.join("README"), Dirs::new(&root, &root).snap());
     if disk.exists(&readme).map_err(failed)? {

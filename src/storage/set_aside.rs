@@ -21,7 +21,7 @@ pub const KEPT: u32 = 3;
 const MARKER: &str = "relearn";
 const REASON: &str = "reason.txt";
 /// Files of ours that describe the history, and are worth nothing without it.
-const OURS: [&str; 3] = ["mark.0", "mark.1", "exact-from"];
+const OURS: [&str; 4] = ["mark.0", "mark.1", "exact-from", super::committed::NAME];
 
 /// What the file `relearn` says.
 struct Relearn {

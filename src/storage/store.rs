@@ -16,9 +16,9 @@ use super::names::{self, Dirs};
 use super::recover::{Examined, Loader, Rules, examine_and_index};
 use super::snapshot::SnapshotWriter;
 use super::space::{Health, Space};
-use super::{install, preserve, purge, set_aside, truncate};
+use super::{committed, cut, install, preserve, purge, set_aside, truncate};
 use crate::disk::{Disk, Durable, Synced};
-use crate::types::{Generation, Zxid};
+use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
 
 /// The storage of a server, behind [`super::recover::recover`].
@@ -147,7 +147,41 @@ impl<D: Disk> Storage<D> {
 
     /// Copies the history aside, once for each generation; returns where it is.
     pub fn preserve(&self, generation: Generation) -> Result<PathBuf> {
-        preserve::preserve(&self.disk, &self.dirs, generation).map_err(StorageError::final_even_if_full)
+        let name = format!("before-promotion-{generation}");
+        preserve::preserve(&self.disk, &self.dirs, &name).map_err(StorageError::final_even_if_full)
+    }
+
+    /// Copies the history aside, once for each zxid at which it ends; returns where it is.
+    pub fn copy(&self, last: Zxid) -> Result<PathBuf> {
+        let name = format!("before-resync-{:x}", last.0);
+        preserve::preserve(&self.disk, &self.dirs, &name).map_err(StorageError::final_even_if_full)
+    }
+
+    /// Saves transactions that are about to be removed from the log. A failure does not latch.
+    pub fn keep_tail<E: LogEntry>(&self, entries: &[E]) -> Result<PathBuf> {
+        cut::keep_replaced(&self.disk, &self.dirs, entries)
+    }
+
+    /// The zxid up to which the log was recorded as committed.
+    pub fn committed(&self) -> Zxid {
+        committed::read(&self.disk, &self.dirs).filter(|zxid| *zxid <= self.last()).unwrap_or(Zxid::ZERO)
+    }
+
+    /// Brings the durable marks up to date and records `committed`, both without a sync. Under a steady trickle of writes
+    /// the log is never idle, and the marks would otherwise lag by so many records that damage to one of them looks like
+    /// an interrupted write.
+    pub fn refresh(&mut self, committed: Option<Zxid>) -> Result<()> {
+        if self.damaged.is_some() {
+            return Ok(());
+        }
+        self.guarded(|s| {
+            if s.rules.log.force_sync && s.log.live_file_size() > 0 && !mutant::on("marks-lag") {
+                s.log.marks().refresh()?;
+            }
+            let Some(zxid) = committed else { return Ok(()) };
+            committed::write(&s.disk, &s.dirs, zxid.min(s.last()))
+                .map_err(|e| StorageError::io("cannot write", &s.dirs.own().join(committed::NAME), &e))
+        })
     }
 
     /// The error that latched, if one did.

@@ -40,6 +40,7 @@ pub(super) fn truncate<D: Disk>(
     let cut = find_cut(reader, &logs, to)?;
     check_reach(reader, &logs, base.zxid, cut.as_ref(), to)?;
     let last = cut.as_ref().map_or(base.zxid, |c| c.mark.last.max(base.zxid));
+    super::committed::forget_after(disk, dirs, last)?;
     lower_marks(marks, cut.as_ref(), last)?;
     // Newest first, each name durable before the next: no crash leaves a hole.
     let later = |s: &&names::SnapshotFile| s.zxid > to && !mutant::on("cut-keeps-snapshots");

@@ -22,7 +22,7 @@ pub mod sites;
 mod types;
 mod window;
 
-pub use election::{Election, ElectionConfig, ElectionOutput};
+pub use election::{Claim, Election, ElectionConfig, ElectionOutput};
 pub use membership::Membership;
 pub use quorum::{Quorum, Quorums};
 pub use types::{LogView, Promises, Proposal, Vote};

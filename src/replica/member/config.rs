@@ -6,7 +6,7 @@
 
 use crate::config::quorum::Ensemble;
 use crate::replica::{Recovered, ReplicaConfig};
-use crate::types::ServerId;
+use crate::types::{ServerId, Zxid};
 use crate::zab::leader::Pace;
 use crate::zab::{Promises, Proposal};
 use std::collections::BTreeSet;
@@ -68,8 +68,12 @@ pub struct MemberConfig {
     pub multi_address: bool,
     /// `standaloneEnabled`: reconfigurations leave at least two voters.
     pub standalone_enabled: bool,
-    /// `selfRepair`: an empty database is not trusted once another voter is heard to have transactions.
+    /// `selfRepair`: an empty member asks the other voters for their data before it votes.
     pub self_repair: bool,
+    /// `emptyMemberWait`: how long an empty member waits for silent voters before it starts a new ensemble.
+    pub empty_wait: Duration,
+    /// Whether the highest committed zxid is recorded on disk, so that it is still known after a restart.
+    pub record_commits: bool,
     /// Entropy from the I/O layer, for random pauses.
     pub seed: u64,
 }
@@ -106,9 +110,24 @@ impl MemberConfig {
             multi_address: false,
             standalone_enabled: true,
             self_repair: false,
+            empty_wait: Duration::ZERO,
+            record_commits: false,
             seed,
         }
     }
+}
+
+/// The condition in which recovery found a member's files.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Integrity {
+    /// Nothing suggests a loss. The database may be empty.
+    Intact,
+    /// The end of the log was cut off, and may have been acknowledged.
+    Doubtful,
+    /// There is no database, and an empty one must not be created.
+    Missing,
+    /// The files cannot be used, and are still in place.
+    Damaged,
 }
 
 /// What recovery found.
@@ -116,9 +135,11 @@ impl MemberConfig {
 pub struct MemberStart {
     /// Tree and sessions: exactly what the log holds durably.
     pub recovered: Recovered,
-    /// The log may have held more, which was promised: learn before voting, as long as somebody leads.
-    pub doubtful: bool,
-    /// Epochs, and the end of the log (-1: learn before voting).
+    /// Decides whether the member may vote.
+    pub integrity: Integrity,
+    /// The log is known to be committed at least up to here.
+    pub committed: Zxid,
+    /// Epochs, and the end of the log.
     pub promises: Promises,
     /// The last transactions of the log, oldest first, at most as many as the window holds.
     pub window: Vec<Proposal>,

@@ -7,7 +7,7 @@
 //! * A log without room acknowledges nothing: the member is out until the log can go on, be it that nothing may grow
 //!   yet. A leader whose room is short hands over, once.
 
-use super::{Member, Phase, RoleEnd};
+use super::{History, Member, Phase, RoleEnd};
 use crate::disk::Durable;
 use crate::replica::{DiskDone, DiskOp, Recovered, StorageState};
 use crate::types::{Now, Zxid};
@@ -40,13 +40,14 @@ impl Member {
             }
             DiskDone::Current(epoch) => {
                 self.promises.current = epoch;
-                // The leader's history is here to its end, not only its snapshot.
-                self.relearn = false;
+                // The epoch is written after the leader's whole history, not only its snapshot.
+                self.history = History::Trusted;
+                self.committed.adopted();
                 self.role_input(LeaderInput::Current(epoch), LearnerInput::Current(epoch), now);
             }
             DiskDone::Reloaded { last, recovered, window } => self.reloaded(last, *recovered, window, now),
             DiskDone::NotTruncated(why) => {
-                self.relearn = true;
+                self.history.suspect();
                 match self.phase {
                     Phase::Learning(_) => self.learner_input(LearnerInput::NotTruncated(why), now.mono),
                     Phase::Settling { reloading: true } => self.look(now),
@@ -57,7 +58,7 @@ impl Member {
                 self.role_input(LeaderInput::Found { link, view }, LearnerInput::Found { link, view }, now);
             }
             // Evidence for people: nothing depends on it.
-            DiskDone::Kept(_) | DiskDone::Preserved(_) => {}
+            DiskDone::Kept(_) | DiskDone::Preserved(_) | DiskDone::TailKept(_) => {}
             DiskDone::Settled { last } => self.settled(last, now),
             DiskDone::Failed(why) => {
                 self.storage = StorageState::Failed;
@@ -80,15 +81,15 @@ impl Member {
         self.promises.last = last;
         self.node.replace(recovered, now);
         self.install_config();
-        self.relearn &= matches!(self.phase, Phase::Learning(_));
         match self.phase {
             Phase::Learning(_) => self.learner_input(LearnerInput::Reloaded { last, window }, now.mono),
             _ => {
-                let end = (*last.get()).max(Zxid::ZERO);
+                let end = *last.get();
                 self.window = Window::new(self.config.window, end, window);
                 self.tail.clear();
                 // One that a role asked for is followed by Settled.
                 if matches!(self.phase, Phase::Settling { reloading: true }) {
+                    self.history.reloaded(&self.promises);
                     self.look(now);
                 }
             }

@@ -6,6 +6,7 @@
 
 use super::role::RoleChange;
 use super::snapshot::OpenSnapshot;
+use super::warning::Warning;
 use crate::config::quorum::Ensemble;
 use crate::peer::{Heartbeat, Notification, Packet};
 use crate::replica::{DiskDone, DiskOp, Input};
@@ -133,6 +134,8 @@ pub enum MemberOutput {
     Disk(DiskOp),
     /// The role changed.
     Role(RoleChange),
+    /// Something for the operator's attention.
+    Warning(Warning),
     /// A configuration was proposed or came into force.
     NewConfig {
         /// The configuration.

@@ -37,7 +37,7 @@ impl Member {
             init_limit: self.config.init_limit,
             sync_limit: self.config.sync_limit,
             reconfig: self.config.replica.reconfig_enabled,
-            relearn: self.must_learn(),
+            relearn: self.history.abstains(),
             relay: self.relays().then(|| RelayConfig {
                 force_snapshot: self.config.force_snapshot,
                 from_log: self.config.snapshot_size_factor >= 0.0,
@@ -89,6 +89,13 @@ impl Member {
     }
 
     pub(super) fn learner_link(&mut self, input: MemberInput, now: Now) {
+        if let (MemberInput::Packet { link, packet }, Phase::Learning(l)) = (&input, &self.phase)
+            && *link == l.link
+            && !l.served
+            && !self.admits(packet, now)
+        {
+            return;
+        }
         let Phase::Learning(l) = &mut self.phase else { return };
         let input = match input {
             MemberInput::LinkAccepted { link, .. } if l.learner.serves_observers() => {
@@ -186,8 +193,8 @@ impl Member {
             self.learner_wants(output, now);
         }
         let Phase::Learning(_) = self.phase else { return true };
-        // One that learns anew differs until it is replaced.
-        if let Some(divergence) = self.node.divergence().filter(|_| !self.relearn) {
+        // A member that abstains has asked for a snapshot, and its tree may differ until that is installed.
+        if let Some(divergence) = self.node.divergence().filter(|_| !self.history.abstains()) {
             let end = RoleEnd::Diverged(divergence.to_string());
             self.end_role(end, now);
             return true;

@@ -1,32 +1,26 @@
-//! A member without a leader: it settles its log, elects, and may serve reads meanwhile.
+//! A member without a leader: it lets its log settle, runs an election, and may serve reads in the meantime.
+//!
+//! [`History`] decides whether the member's vote counts.
 //!
 //! # Invariants
 //!
-//! * It looks only once the disk has answered everything that the last role handed over, and its
-//!   tree is at the end of its log.
-//! * A tree that differs votes for nobody, its end counts as "not to be trusted", until no leader was
-//!   found for initLimit: then every tree may differ, and one of them has to be taken. So it is with a
-//!   log that may have lost what was promised. That way out is the ensemble's only one if a quorum
-//!   doubts, and it is safe as long as what one of them lost another one has: a tree is read anew from
-//!   a log that holds all it promised, a log whose cut was refused holds more than that, and of a torn
-//!   log's promises nobody can tell: those that lost the same ones must not be a quorum.
-//! * One that never adopted an epoch has no such way out ([`Promises::is_unadopted`]).
-//! * With `selfRepair` an empty database votes in a new ensemble alone: see [`Member::hear_of_history`].
+//! * An election begins only after the disk has answered every operation of the last role, and the tree has been
+//!   brought to the end of the log. Otherwise the vote could name a zxid that is not the member's last.
 
-use super::{Member, MemberOutput, Phase, RoleEnd};
+use super::{History, Member, MemberOutput, Phase, RoleEnd};
 use crate::disk::Durable;
 use crate::peer::{Notification, PeerState};
 use crate::replica::DiskOp;
 use crate::types::{Now, ServerId, Zxid, mutant};
 use crate::zab::election::ElectionOutput;
-use crate::zab::{Promises, Vote};
+use crate::zab::{Claim, Vote};
 use std::time::Duration;
 
 /// Shortest time of looking before reads are served, as in ZooKeeper.
 const READ_ONLY_AFTER: Duration = Duration::from_millis(2000);
 
 impl Member {
-    /// A role ends: its connections close, its clients go, the disk completes.
+    /// Ends the role: closes its links and client connections, and asks the disk to finish its work.
     pub(super) fn end_role(&mut self, end: RoleEnd, now: Now) {
         let why = end.to_string();
         match std::mem::replace(&mut self.phase, Phase::Settling { reloading: false }) {
@@ -49,8 +43,11 @@ impl Member {
         self.role_end = end;
         self.election.resign();
         self.node.look(now);
+        if let Some(survey) = self.history.survey() {
+            survey.restart();
+        }
         if let Some(divergence) = self.node.divergence() {
-            self.relearn = true;
+            self.history.suspect();
             self.outbox.disk(DiskOp::Keep(Box::new(divergence.clone())));
         }
         self.release_held(now);
@@ -61,16 +58,14 @@ impl Member {
         }
     }
 
-    /// The disk has answered everything: take the tree to the end of the log.
+    /// The disk has finished its work: brings the tree to the end of the log.
     pub(super) fn settled(&mut self, last: Durable<Zxid>, now: Now) {
         if !matches!(self.phase, Phase::Settling { reloading: false }) {
             return;
         }
         let end = *last.get();
-        // An empty database stays untrusted until a leader has filled it.
-        if self.promises.last.get().0 >= 0 || end > Zxid::ZERO {
-            self.promises.last = last;
-        }
+        // The disk of a member without a database reports zxid -1.
+        self.promises.last = last.map(|last| last.max(Zxid::ZERO));
         if mutant::on("memory-kept") {
             self.window = crate::zab::Window::new(self.config.window, self.window.end(), Vec::new());
             self.tail.clear();
@@ -80,7 +75,9 @@ impl Member {
             self.settling = Some(last);
             return;
         }
-        self.relearn |= self.node.divergence().is_some();
+        if self.node.divergence().is_some() {
+            self.history.suspect();
+        }
         for proposal in std::mem::take(&mut self.tail) {
             if proposal.zxid <= end {
                 self.window.push(proposal);
@@ -90,7 +87,7 @@ impl Member {
         if tree == end.max(Zxid::ZERO) && self.window.end() == tree {
             self.look(now);
         } else {
-            // Applied, and given up for want of room: as the disk has it.
+            // The tree holds transactions that the full disk never took, so it is rebuilt from the log.
             self.phase = Phase::Settling { reloading: true };
             self.outbox.disk(DiskOp::Truncate(end));
         }
@@ -106,10 +103,16 @@ impl Member {
         }
         let delay = u64::try_from(self.config.observer_delay.as_millis()).unwrap_or(u64::MAX);
         let pause = if self.membership.observes() { self.draw(delay) } else { 0 };
-        if pause > 0 && self.role_end != RoleEnd::Started {
-            self.phase = Phase::Pausing { until: now.mono + Duration::from_millis(pause) };
-        } else {
+        let pause = match self.role_end {
+            RoleEnd::Started => Duration::ZERO,
+            // The election will most likely name the same leader again.
+            RoleEnd::Refused(_) => self.config.tick,
+            _ => Duration::from_millis(pause),
+        };
+        if pause.is_zero() {
             self.election_begins(now);
+        } else {
+            self.phase = Phase::Pausing { until: now.mono + pause };
         }
     }
 
@@ -120,61 +123,76 @@ impl Member {
         }
         let wait = READ_ONLY_AFTER.max(self.config.tick);
         let read_only_at = self.config.replica.read_only_mode.then(|| now.mono + wait);
-        let own = self.relearn && self.promises.last.get().0 >= 0;
-        let trust_at = own.then(|| now.mono + self.config.tick * self.config.init_limit);
-        self.phase = Phase::Looking { read_only_at, trust_at };
+        self.history.election_begins(&self.promises, now.mono + self.config.tick * self.config.init_limit);
+        self.phase = Phase::Looking { read_only_at };
+        self.decide(now);
         self.begin_round(now);
     }
 
     pub(super) fn begin_round(&mut self, now: Now) {
         self.election.set_quorums(self.membership.quorums());
-        let last = self.promises.last;
-        let last = if self.must_learn() || self.is_unconfirmed() { last.map(|_| Zxid(-1)) } else { last };
-        self.election.look(Promises { last, ..self.promises }, now.mono);
+        let claim = match self.history.claim() {
+            claim if !self.is_unconfirmed() => claim,
+            // The other site may have been promoted, so nobody here may be elected.
+            _ if matches!(self.history, History::Empty(_) | History::Missing) => Claim::Empty,
+            _ => Claim::Withheld,
+        };
+        self.election.look_with(claim, self.promises, now.mono);
     }
 
-    /// An empty directory is a new server's or an emptied disk's, which may have promised whatever others have. So it
-    /// is not to be trusted once a voter is heard to have a transaction of an ensemble. Before an epoch's first
-    /// transaction a quorum has adopted the epoch: those are not empty, and need no vote of this member.
-    pub(super) fn hear_of_history(&mut self, from: ServerId, note: &Notification, now: Now) {
-        let Promises { last, current, .. } = self.promises;
-        let empty = *last.get() == Zxid::ZERO && *current.get() == 0;
-        let told = note.zxid.epoch() > 0 && note.zxid.counter() > 0 && note.zxid.0 > 0;
-        let looks = matches!(self.phase, Phase::Looking { .. });
-        if self.config.self_repair
-            && (empty && told && looks)
-            && self.membership.quorums().active().votes(from)
-            && !mutant::on("emptied-member-votes")
-        {
-            self.promises.last = last.map(|_| Zxid(-1));
-            let why = "there is no data here, and others have transactions: they are learned before this member votes";
-            self.tell_role(None, *current.get(), false, why);
-            self.election_begins(now);
+    /// Learns from a notification which data the sender has. This runs before the election sees the notification, so
+    /// that an empty member withdraws its vote before it could help a candidate to win.
+    pub(super) fn hear_voter(&mut self, from: ServerId, note: &Notification, now: Now) {
+        if !self.membership.quorums().votes(from) {
+            return;
+        }
+        self.committed.hear(from, note);
+        if let Some(survey) = self.history.survey() {
+            survey.hear(from, note, self.config.me, *self.promises.last.get());
+            self.reconsider(now);
         }
     }
 
-    /// Must it learn from a leader before it votes, leads or is counted?
-    pub(super) fn must_learn(&self) -> bool {
-        self.relearn || self.promises.is_unadopted()
+    /// Begins a new round if the survey has changed what this member may vote for.
+    pub(super) fn reconsider(&mut self, now: Now) {
+        if !matches!(self.phase, Phase::Looking { .. }) {
+            return;
+        }
+        let before = self.history.claim();
+        self.decide(now);
+        if self.history.claim() != before {
+            self.begin_round(now);
+        }
+    }
+
+    fn decide(&mut self, now: Now) {
+        let Some(survey) = self.history.survey() else { return };
+        if let Some(warning) = survey.decide(self.config.me, &self.membership.quorums(), now.mono) {
+            self.outbox.push(MemberOutput::Warning(warning));
+        }
     }
 
     pub(super) fn looking_timeout(&mut self, now: Now) {
-        let maybe_replaced = self.is_unconfirmed() || self.unadopted_generation().is_some();
-        if let Phase::Looking { read_only_at, trust_at } = &mut self.phase {
-            if trust_at.is_some_and(|at| now.mono >= at) {
-                // Read anew from the disk: what was wrong in memory is gone, and the rest is everybody's.
-                self.node.look(now);
-                self.phase = Phase::Settling { reloading: true };
-                self.outbox.disk(DiskOp::Truncate(*self.promises.last.get()));
-            } else if maybe_replaced && read_only_at.is_some_and(|at| now.mono >= at) {
-                *read_only_at = Some(now.mono + self.config.tick);
-            } else if read_only_at.is_some_and(|at| now.mono >= at) {
-                *read_only_at = None;
-                self.node.read_only(now);
-                self.tell_role(None, *self.promises.current.get(), true, "reads are served without a leader");
-            } else {
-                self.node.handle_timeout(now);
-            }
+        self.reconsider(now);
+        // An empty tree is not worth reading while the data may be elsewhere.
+        let may_serve_reads = !self.is_unconfirmed()
+            && self.unadopted_generation().is_none()
+            && self.history.claim() != Claim::Empty;
+        let Phase::Looking { read_only_at } = &mut self.phase else { return };
+        let reads_are_due = read_only_at.is_some_and(|at| now.mono >= at);
+        if self.history.has_waited(now.mono) {
+            // Truncating at the end of the log removes nothing, and rebuilds the tree from the disk.
+            self.node.look(now);
+            self.phase = Phase::Settling { reloading: true };
+            self.outbox.disk(DiskOp::Truncate(*self.promises.last.get()));
+        } else if reads_are_due && may_serve_reads {
+            *read_only_at = None;
+            self.node.read_only(now);
+            self.tell_role(None, *self.promises.current.get(), true, "reads are served without a leader");
+        } else if reads_are_due {
+            *read_only_at = Some(now.mono + self.config.tick);
+        } else {
+            self.node.handle_timeout(now);
         }
     }
 
@@ -204,6 +222,10 @@ impl Member {
         if state == PeerState::Leading && self.declines_to_lead(now) {
             return;
         }
+        // Learners read from the leader's vote where its history ended (see `committed.rs`). A vote that came from a
+        // reconfiguration, or back from another member, may name an earlier zxid.
+        let zxid = if state == PeerState::Leading { *self.promises.last.get() } else { vote.zxid };
+        let vote = Vote { zxid, ..vote };
         self.vote = vote;
         self.election.settle(state, vote);
         match state {
@@ -242,7 +264,7 @@ impl Member {
             self.outbox.hang_up(link, why.clone());
         }
         if full {
-            // What found no room is given up: nobody waits for it any more.
+            // Appends that found no room are dropped, because no role waits for them any more.
             self.outbox.disk(DiskOp::Settle);
         }
         self.node.look(now);

@@ -16,8 +16,10 @@
 //! * A member whose storage failed, or whose log has no room, takes no part.
 //! * A tree that differs from the ensemble's is learned anew before its member votes again.
 
+mod committed;
 mod config;
 mod disk;
+mod history;
 mod io;
 mod leading;
 mod learner_state;
@@ -30,17 +32,21 @@ mod role;
 mod sites;
 mod snapshot;
 mod status;
+mod survey;
 mod waiting;
+mod warning;
 mod wrong_leader;
 
 #[cfg(test)]
 mod tests;
 
-pub use config::{MemberConfig, MemberStart};
+pub use committed::Refusal;
+pub use config::{Integrity, MemberConfig, MemberStart};
 pub use io::{LinkItem, MemberInput, MemberOutput};
 pub use role::RoleChange;
 pub use snapshot::OpenSnapshot;
 pub use status::MemberStatus;
+pub use warning::Warning;
 
 use super::{Conn, Event, Input, Node, Observe, Request, Shared, StorageState, ToLeader};
 use crate::disk::Durable;
@@ -52,6 +58,8 @@ use crate::zab::leader::Leader;
 use crate::zab::membership::Membership;
 use crate::zab::sites::Sites;
 use crate::zab::{Election, ElectionConfig, Promises, Proposal, Vote, Window};
+use committed::Committed;
+use history::History;
 use learner_state::{Learning, Masters};
 use outbox::Outbox;
 use role::RoleEnd;
@@ -63,9 +71,8 @@ use waiting::Waiting;
 /// What a member is doing.
 #[derive(Debug)]
 enum Phase {
-    /// Elects. `read_only_at`: serve reads from then on. `trust_at`: nobody leads, so that the own
-    /// tree, which differs, is as good as any.
-    Looking { read_only_at: Option<Instant>, trust_at: Option<Instant> },
+    /// Runs an election. From `read_only_at` on it serves reads without a leader.
+    Looking { read_only_at: Option<Instant> },
     /// Waits a moment before it looks again.
     Pausing { until: Instant },
     /// Writes a new generation before it looks.
@@ -105,9 +112,10 @@ pub struct Member {
     storage: StorageState,
     /// This leader has handed over for want of room, and leads again for want of others.
     gave_up_full: bool,
-    /// The log could not be cut or may have lost its end, or the tree differs: ask the next leader for
-    /// a snapshot.
-    relearn: bool,
+    /// Whether the data on disk may count in an election.
+    history: History,
+    /// The part of that data which no leader may remove.
+    committed: Committed,
     /// The leader that was left last, if it had not let this member serve.
     left: Option<ServerId>,
     stopping: bool,
@@ -136,7 +144,10 @@ pub struct Member {
 impl Member {
     /// A member that goes on with what recovery found, and looks for a leader.
     pub fn new(config: MemberConfig, start: MemberStart, now: Now, observer: Arc<dyn Observe>) -> Member {
-        let MemberStart { recovered, doubtful, promises, window } = start;
+        let MemberStart { recovered, integrity, committed, mut promises, window } = start;
+        // Storage reports a missing database as zxid -1. Here `History` says that, and the log is simply empty.
+        promises.last = promises.last.map(|last| last.max(Zxid::ZERO));
+        let wait_until = config.self_repair.then(|| now.mono + config.empty_wait);
         let membership = Membership::new(
             config.me,
             &config.ensemble,
@@ -153,8 +164,7 @@ impl Member {
             min_interval: config.min_notification,
             max_interval: config.max_notification,
         };
-        // Nothing is committed of a database that is not to be trusted.
-        let end = (*promises.last.get()).max(Zxid::ZERO);
+        let end = *promises.last.get();
         let generation = Generation::of(*promises.accepted.get());
         let sites = (!config.second_site.is_empty()).then(|| {
             Box::new(Sites::new(config.me, &config.ensemble, &config.second_site, generation, now.mono))
@@ -171,7 +181,8 @@ impl Member {
             outbox: Outbox::default(),
             storage: StorageState::Good,
             gave_up_full: false,
-            relearn: doubtful,
+            history: History::of(integrity, &promises, wait_until),
+            committed: Committed::new(committed, end),
             left: None,
             stopping: false,
             transfer_asked: false,
@@ -217,7 +228,7 @@ impl Member {
                     self.node.note(&Event::LeftByVoter);
                 }
                 self.leave_wrong_leader(from, &note, now);
-                self.hear_of_history(from, &note, now);
+                self.hear_voter(from, &note, now);
                 if !matches!(self.phase, Phase::Out { .. }) {
                     self.election.handle(from, &note, now.mono);
                 }
@@ -225,6 +236,10 @@ impl Member {
             MemberInput::Heartbeat { from, heartbeat } => self.hear_heartbeat(from, heartbeat, now),
             MemberInput::PeerLost(peer) => {
                 self.sites.iter_mut().for_each(|sites| sites.lost(peer));
+                if let Some(survey) = self.history.survey() {
+                    survey.lost(peer);
+                }
+                self.reconsider(now);
                 self.election.lost(peer, now.mono);
             }
             MemberInput::Promote(asked) => self.promote(asked, now),
@@ -287,6 +302,7 @@ impl Member {
                 break;
             }
         }
+        self.track_commits(now);
         self.take_touches(now);
     }
 
@@ -342,9 +358,9 @@ impl Member {
             Phase::Leading(leader) if leader.is_paused() => leader.poll_timeout(),
             Phase::Leading(leader) => leader.poll_timeout().min(self.node.poll_timeout()),
             Phase::Learning(l) => l.poll_timeout().min(self.node.poll_timeout()),
-            Phase::Looking { read_only_at, trust_at } => {
+            Phase::Looking { read_only_at } => {
                 let election = self.election.poll_timeout().unwrap_or(never);
-                let own = read_only_at.unwrap_or(never).min(trust_at.unwrap_or(never));
+                let own = read_only_at.unwrap_or(never).min(self.history.poll_timeout().unwrap_or(never));
                 election.min(own).min(self.node.poll_timeout())
             }
             Phase::Pausing { until } => *until,
@@ -400,9 +416,14 @@ impl Member {
         &self.promises
     }
 
-    /// Has it no history that counts, and learns one from a leader before it votes?
+    /// Whether the member lacks a history that it can vouch for, and has to get one from a leader.
     pub fn relearns(&self) -> bool {
-        self.promises.last.get().0 < 0 || self.must_learn()
+        self.history.needs_repair()
+    }
+
+    /// Whether the member refuses to follow the leader, because that would delete committed transactions.
+    pub fn refuses_leader(&self) -> bool {
+        self.committed.is_refusing()
     }
 
     /// The configurations that count.

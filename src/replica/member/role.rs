@@ -4,6 +4,7 @@
 //!
 //! * A member serves clients only in the role that it reported last, and only if it said so.
 
+use super::committed::Refusal;
 use crate::types::{Generation, ServerId, ServerRole};
 use std::fmt;
 
@@ -50,6 +51,7 @@ pub(super) enum RoleEnd {
     },
     /// The leader was silent, or sent something that this learner cannot accept.
     LeftLeader(String),
+    Refused(Refusal),
     SteppedDown(String),
 }
 
@@ -78,6 +80,7 @@ impl fmt::Display for RoleEnd {
                 let hint = if *served { "" } else { "; its log says if it turned this member away" };
                 write!(f, "the connection to {master} ended during {phase}: {cause}{hint}")
             }
+            RoleEnd::Refused(refusal) => write!(f, "{refusal}"),
             RoleEnd::Diverged(text) | RoleEnd::LeftLeader(text) | RoleEnd::SteppedDown(text) => {
                 f.write_str(text)
             }

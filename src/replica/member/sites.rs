@@ -7,11 +7,10 @@
 //! * A leader stays within the epochs of its generation.
 //! * The history of an earlier generation is copied aside before a leader cuts or replaces it.
 
-use super::{Member, MemberOutput, Phase, RoleEnd};
+use super::{History, Member, MemberOutput, Phase, RoleEnd};
 use crate::limits::HEARTBEAT_MS;
 use crate::peer::{Heartbeat, Position};
-use crate::replica::DiskOp;
-use crate::types::{Generation, Now, ServerId, Zxid, mutant};
+use crate::types::{Generation, Now, ServerId, mutant};
 use crate::zab::Membership;
 use crate::zab::sites::{Promotion, PromotionReport, Sites};
 use std::time::Duration;
@@ -69,7 +68,7 @@ impl Member {
             _ => (false, false, false),
         };
         let out = matches!(self.phase, Phase::Out { .. });
-        let trusted = !out && !self.relearns() && self.unwritten_generation().is_none();
+        let trusted = !out && !self.history.needs_repair() && self.unwritten_generation().is_none();
         let position = Some(self.position()).filter(|position| trusted && position.epoch > 0);
         let Some(sites) = &mut self.sites else { return };
         let own = Heartbeat { position, serves, leads, direct, ..Heartbeat::default() };
@@ -132,7 +131,7 @@ impl Member {
     pub(super) fn unwritten_generation(&self) -> Option<Generation> {
         let generation = self.sites.as_ref()?.generation();
         let behind = *self.promises.accepted.get() < generation.first_epoch();
-        (behind && self.promises.last.get().0 >= 0).then_some(generation)
+        (behind && !matches!(self.history, History::Missing | History::Damaged)).then_some(generation)
     }
 
     /// May the other site have taken over, for all that this member knows?
@@ -171,15 +170,5 @@ impl Member {
         if self.sites.as_ref().is_some_and(|sites| last.epoch() < sites.generation().first_epoch()) {
             self.node.propose_empty(now);
         }
-    }
-
-    /// Has the disk cut or replace the history.
-    pub(super) fn replace_history(&mut self, op: DiskOp) {
-        if let Some(generation) =
-            self.unadopted_generation().filter(|_| *self.promises.last.get() > Zxid::ZERO)
-        {
-            self.outbox.disk(DiskOp::Preserve(generation));
-        }
-        self.outbox.disk(op);
     }
 }

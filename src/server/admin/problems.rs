@@ -84,6 +84,11 @@ fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)>
             "see whether a majority of the others serves",
         ),
         (
+            own.leader_refused.get(),
+            "the leader lacks committed transactions that this member has",
+            "decide which data to keep; the log of this member says how",
+        ),
+        (
             own.damaged_sets_kept.get(),
             "damaged files were set aside",
             "check the disk, then remove version-2.damaged-*",

@@ -136,6 +136,11 @@ impl Figures {
         !relearns
     }
 
+    /// Whether the member refuses a leader that lacks committed transactions.
+    pub fn refuses_leader(&self, refuses: bool) {
+        self.metrics.own.leader_refused.set(refuses.into());
+    }
+
     /// Counts the sets of damaged files that are kept. That lists directories: on a thread of its own.
     pub fn count_damaged_sets<D: Disk>(&self, log: &LogReader<D>) {
         let (metrics, log) = (Arc::clone(&self.metrics), log.clone());

@@ -23,7 +23,7 @@ use crate::net::election::ElectionNetwork;
 use crate::net::peering::PeerAuth;
 use crate::net::quorum::{LinkOut, Links, Port};
 use crate::os::clock;
-use crate::replica::member::{LinkItem, Member, MemberOutput, RoleChange};
+use crate::replica::member::{LinkItem, Member, MemberOutput, RoleChange, Warning};
 use crate::server::clients::front::Front;
 use crate::server::ensemble::config_files::ConfigFiles;
 use crate::server::ensemble::kept_config::KeptConfig;
@@ -69,6 +69,8 @@ impl<D: Disk + Sync> MemberIo<D> {
             MemberOutput::NewConfig { ensemble, active } => self.new_config(ensemble, active),
             MemberOutput::Transferred(outcome) => self.status.handed_over(&outcome),
             MemberOutput::Promoted(report) => self.status.promoted(report),
+            MemberOutput::Warning(warning @ Warning::Refused(_)) => error!("{warning}"),
+            MemberOutput::Warning(warning) => warn!("{warning}"),
             MemberOutput::Disk(_) => {}
             output => self.tell(output),
         }
@@ -196,6 +198,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         if self.figures.relearns(member.relearns()) {
             self.figures.count_damaged_sets(&self.log);
         }
+        self.figures.refuses_leader(member.refuses_leader());
         if let Some(sites) = member.site_status() {
             self.figures.sites(&sites);
         }

@@ -11,7 +11,7 @@ use crate::types::ServerRole;
 use std::sync::Arc;
 use std::vec::IntoIter;
 
-use tracing::{error, warn};
+use tracing::{error, info, warn};
 
 use super::io::MemberIo;
 use crate::disk::Disk;
@@ -51,9 +51,15 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
             // The member learns everything anew.
             DiskDone::NotTruncated(why) => warn!("{why}"),
             DiskDone::Preserved(path) => warn!(
-                "the promoted site may lack writes that this member had; they are kept in {}: see oxkeeper diff",
+                "the leader may lack writes that this member had; they are kept in {}: see oxkeeper diff",
                 path.display()
             ),
+            DiskDone::TailKept(Ok(path)) => {
+                info!("the leader replaces the end of the log; a copy is in {}", path.display());
+            }
+            DiskDone::TailKept(Err(why)) => {
+                warn!("the leader replaces the end of the log, and no copy is kept: {why}")
+            }
             DiskDone::Kept(Ok(path)) => error!("the evidence of the difference is in {}", path.display()),
             DiskDone::Kept(Err(why)) => warn!("the evidence of the difference is not kept: {why}"),
             _ => {}

@@ -137,9 +137,16 @@ impl<D: Disk> DiskThread<D> {
             // About once a second: how much room is left, and whether what waits for it fits now.
             if clock::mono().since(checked) >= idle {
                 checked = clock::mono();
-                answers.extend(disk.activity.maintain(|| disk.worker.lock().check()));
+                answers.extend(disk.activity.maintain(|| {
+                    let mut worker = disk.worker.lock();
+                    worker.refresh();
+                    worker.check()
+                }));
             }
             self.answer(answers);
+            if ends {
+                disk.worker.lock().refresh();
+            }
             if ends || taken == Taken::Nothing {
                 self.settle();
             }

@@ -193,6 +193,7 @@ impl Starting {
                 Found::Member(files) => (&files.start, files.damage.as_ref()),
             };
             metrics.own.damaged_sets_kept.set(u64::from(set_aside::count(&disk, &dirs)));
+            metrics.own.damaged_tails_kept.set(crate::storage::cut::count_damaged(&disk, &dirs) as u64);
             let millis = i64::try_from(ended.since(begun).as_millis()).unwrap_or(i64::MAX);
             metrics.dbinittime.record(millis);
             metrics.startup_snap_load_time.record_ns((loaded.0).saturating_sub(begun.0));
@@ -235,13 +236,14 @@ impl Starting {
     }
 
     fn member(mut self, files: MemberFiles<RealDisk>) -> Result<Running, Failure> {
+        let integrity = files.integrity();
         let MemberFiles { start, epochs, promises, window, damage: _ } = files;
+        let committed = start.storage.committed();
         let policy = SnapshotPolicy::new(&self.settings.storage, entropy::seed());
         let rules = ensemble::setup::rules(&self.settings, &self.replica);
         let worker = MemberWorker::new(start.storage, epochs, promises.last, policy, rules);
         let handles = Handles::new(worker, &self)?;
-        let (recovered, doubtful) = (start.recovered, start.doubtful);
-        let begin = MemberStart { recovered, doubtful, promises, window };
+        let begin = MemberStart { recovered: start.recovered, integrity, committed, promises, window };
         let machine = ensemble::setup::member(&mut self, begin, &handles)?;
         let status = Arc::clone(&machine.io.status);
         let (me, members) = (status.me, self.settings.quorum.ensemble.members.len());
@@ -400,7 +402,14 @@ fn report_damage(damage: &StorageError) {
 
 /// What recovery found, for the log.
 fn report(start: &Start<RealDisk>, millis: i64) {
-    start.notices.iter().for_each(|notice| info!("{notice}"));
+    for notice in &start.notices {
+        // The end of a doubtful log may have been acknowledged, unlike that of an interrupted write.
+        if start.doubtful {
+            warn!("{notice}");
+        } else {
+            info!("{notice}");
+        }
+    }
     for d in &start.differences {
         warn!(zxid = %d.zxid, recorded = d.recorded, computed = d.computed, "the rebuilt tree's digest differs");
     }

@@ -7,6 +7,7 @@
 use super::Rules;
 use crate::disk::Disk;
 use crate::storage::error::{Result, StorageError};
+use crate::storage::log_witness;
 use crate::storage::names::{self, Dirs};
 use std::path::Path;
 
@@ -35,6 +36,9 @@ pub fn foresee<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, alone: bool) -> Re
         check_contents(disk, dirs)?;
     } else {
         check_dirs(disk, dirs, rules)?;
+    }
+    if alone {
+        log_witness::check(disk, dirs)?;
     }
     let has_logs = exists(&log) && !names::logs(disk, &log)?.is_empty();
     let has_snapshots = exists(&snap) && !names::snapshots(disk, &snap)?.is_empty();

@@ -21,12 +21,12 @@ use super::log::read::SegmentReader;
 use super::log::write::LogRules;
 use super::mark::{MarkSet, Marks};
 use super::names::{self, Dirs, LogFile, SnapshotFile};
-use super::set_aside;
 use super::snapshot::{
     SnapshotInfo, SnapshotVisitor, SnapshotWriter, ZxidDigest, looks_valid, read_snapshot,
 };
 use super::space::Room;
 use super::store::Storage;
+use super::{committed, cut, log_witness, set_aside};
 use crate::config::settings::{self, Compression};
 use crate::disk::{Disk, Durable};
 use crate::limits::SNAPSHOT_CANDIDATES;
@@ -135,6 +135,7 @@ pub fn recover<D: Disk, L: Loader>(
     lock_dirs(disk, dirs)?;
     let relearns = set_aside::resume(disk, dirs)?;
     let rules = Rules { db_autocreate: rules.db_autocreate && !relearns, ..rules.clone() };
+    log_witness::check(disk, dirs)?;
     let index = LogIndex::default();
     let examined = examine_and_index(disk, dirs, &rules, loader, &index)?;
     let recovered = complete(disk, dirs, &rules, examined, index)?;
@@ -222,6 +223,18 @@ fn complete<D: Disk>(
         marks.change(|m| m.doubtful = true);
         marks.settle()?;
         known = Some(marks.set().clone());
+        for segment in x.replay.segments.iter().filter(|segment| segment.torn) {
+            match cut::keep_damaged(disk, dirs, &segment.path, segment.end, last) {
+                Ok(path) => {
+                    notices.push(Notice(format!("the bytes that are cut off are kept in {}", path.display())))
+                }
+                // A server has to start on a full disk.
+                Err(e) if e.is_full() => {
+                    notices.push(Notice(format!("the bytes that are cut off are not kept: {e}")))
+                }
+                Err(e) => return Err(e),
+            }
+        }
     }
     let doubtful = known.as_ref().is_some_and(|m| m.doubtful);
     let (mut set, synced) = repair::settle(disk, dirs, &x.replay, x.file.as_ref(), known, &mut notices)?;
@@ -242,6 +255,13 @@ fn complete<D: Disk>(
         None => {}
     }
     repair::remove_initialize(disk, dirs)?;
+    // A record beyond the end of the log describes files that have since been replaced.
+    committed::forget_after(disk, dirs, last)?;
+    if last >= Zxid::ZERO {
+        let mut marks = Marks::new(disk.clone(), dirs.clone(), set);
+        log_witness::record(disk, dirs, &mut marks)?;
+        set = marks.set().clone();
+    }
     let log_bytes = x.replay.segments.iter().map(|s| s.len).sum();
     let storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), set, index, last);
     let durable = Durable::new(last, &synced);

@@ -12,6 +12,7 @@
 //! * Nobody is told of a role that is over.
 
 use super::ballot::Candidate;
+use super::claim::ABSTAINS;
 use super::{Election, ElectionOutput, State};
 use crate::config::quorum::Ensemble;
 use crate::limits::ELECTION_STRANGERS;
@@ -31,7 +32,11 @@ impl Election {
                 let behind = theirs.0 < self.clock;
                 // Whoever looks later than others was sent their votes when it did not listen yet.
                 let missed = theirs.0 == self.clock && round.proposed.beats(&theirs.1);
-                if theirs_looks && (behind || missed) {
+                // An empty member waits to hear from every voter. It is answered once for each of its rounds,
+                // because two empty members would otherwise answer each other for ever.
+                let asks = (note.zxid, note.peer_epoch) == (ABSTAINS, 0)
+                    && round.answered_empty.insert(from, theirs.0) != Some(theirs.0);
+                if theirs_looks && (behind || missed || asks) {
                     let vote = round.proposed.vote(self.clock);
                     self.tell(from, PeerState::Looking, vote);
                 }

@@ -8,19 +8,18 @@
 //! * Within a round the proposed vote only gets better.
 
 use super::ballot::{Ballot, Candidate, Heard};
-use super::{Election, ElectionOutput, State};
+use super::claim::ABSTAINS;
+use super::{Claim, Election, ElectionOutput, State};
 use crate::peer::{Notification, PeerState};
 use crate::types::{Instant, ServerId, Zxid, invariant, mutant};
 use crate::zab::Promises;
+use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// The zxid of a database that is not to be trusted.
-const UNTRUSTED: Zxid = Zxid(-1);
 
 /// One round.
 #[derive(Clone, Debug)]
 pub(super) struct Round {
-    /// The vote for oneself.
+    /// The vote with which this member entered the round.
     initial: Candidate,
     /// The best vote so far.
     pub proposed: Candidate,
@@ -33,6 +32,8 @@ pub(super) struct Round {
     pub repeat_at: Instant,
     /// A quorum agrees: when the election ends unless something better comes.
     pub finalize_at: Option<Instant>,
+    /// Empty voters that were sent this member's vote, each with the round in which it asked.
+    pub answered_empty: BTreeMap<ServerId, i64>,
 }
 
 impl Round {
@@ -45,19 +46,24 @@ impl Round {
             interval,
             repeat_at: now + interval,
             finalize_at: None,
+            answered_empty: BTreeMap::new(),
         }
+    }
+
+    fn abstains(&self) -> bool {
+        self.initial.zxid == ABSTAINS
     }
 }
 
 impl Election {
     /// The vote for oneself; for nobody without a vote.
-    pub(super) fn initial(&self, promises: &Promises) -> Candidate {
+    pub(super) fn initial(&self, claim: Claim, promises: &Promises) -> Candidate {
         let voter = self.quorums.active().votes(self.config.me);
         let leader = if voter { self.config.me } else { ServerId::NOBODY };
         if self.observes() {
             return Candidate { leader, zxid: Zxid(i64::MIN), epoch: i64::MIN };
         }
-        Candidate { leader, zxid: *promises.last.get(), epoch: i64::from(*promises.current.get()) }
+        claim.candidate(leader, promises)
     }
 
     /// A voter's word on a voter, while this member looks.
@@ -76,7 +82,7 @@ impl Election {
 
     fn count_looking(&mut self, from: ServerId, note: &Notification, now: Instant) {
         let State::Looking(round) = &mut self.state else { return };
-        if round.initial.zxid == UNTRUSTED || note.zxid == UNTRUSTED {
+        if round.abstains() || note.zxid == ABSTAINS {
             return;
         }
         let candidate = Candidate::of(note);
@@ -138,7 +144,7 @@ impl Election {
         // A leader that crashed is still reported by those who have not noticed. This member
         // itself leads only in the round in which it was elected, and not with a database that has
         // come in doubt since then: those who follow it notice that it is gone.
-        let trusted = round.initial.zxid != UNTRUSTED || mutant::on("doubtful-leads");
+        let trusted = !round.abstains() || mutant::on("doubtful-leads");
         let says_so = match note.leader == self.config.me {
             true => trusted && self.clock == note.election_epoch,
             false => ballot.leads(note.leader),
@@ -161,7 +167,7 @@ impl Election {
         for to in self.quorums.voters() {
             if to != self.config.me {
                 self.out.push_back(ElectionOutput::Send { to, note: note.clone() });
-            } else if round.initial.zxid != UNTRUSTED && self.quorums.votes(proposed.leader) {
+            } else if !round.abstains() && self.quorums.votes(proposed.leader) {
                 round.votes.put(to, Heard::looking(proposed.vote(self.clock)));
             }
         }
@@ -171,7 +177,7 @@ impl Election {
     /// something better; at once when nobody is left to wait for.
     pub(super) fn conclude(&mut self, now: Instant) {
         let State::Looking(round) = &self.state else { return };
-        if round.initial.zxid == UNTRUSTED {
+        if round.abstains() {
             // It joins a leader that others have, whatever they say of it.
             return;
         }
@@ -197,7 +203,7 @@ impl Election {
 
     fn elect(&mut self, winner: Candidate, election_epoch: i64) {
         if let State::Looking(round) = &self.state {
-            let trusted = winner.leader != self.config.me || round.initial.zxid != UNTRUSTED;
+            let trusted = winner.leader != self.config.me || !round.abstains();
             invariant!(trusted, "a member leads whose database is not to be trusted");
         }
         self.clock = election_epoch;

@@ -8,15 +8,18 @@
 //! # Invariants
 //!
 //! * The vote for oneself is made of [`Promises`]: what is durable, nothing else.
-//! * A database that is not to be trusted (zxid -1) counts no looking member's vote, not even its
-//!   own: it joins a leader that others have, or none.
+//! * A member that abstains (see [`Claim`]) counts no looking member's vote, not even its own. It
+//!   joins a leader that a quorum of the others already has, or none.
 //! * Only words of voters about voters count.
 //! * A leader that others report is joined only when it says by itself that it leads.
 //! * Same inputs, same outputs: nothing here depends on the order of a hash.
 
 mod ballot;
+mod claim;
 mod listen;
 mod look;
+
+pub use claim::Claim;
 
 use super::quorum::Quorums;
 use super::types::{Promises, Vote};
@@ -133,9 +136,14 @@ impl Election {
     /// Begins a new round with the vote for oneself, or for nobody without a vote. What an
     /// earlier round still wanted to say is dropped.
     pub fn look(&mut self, promises: Promises, now: Instant) {
+        self.look_with(Claim::Own, promises, now);
+    }
+
+    /// Like [`Election::look`], for a member that may abstain or vote for another one from the start.
+    pub fn look_with(&mut self, claim: Claim, promises: Promises, now: Instant) {
         self.out.clear();
         self.clock = self.clock.saturating_add(1);
-        let initial = self.initial(&promises);
+        let initial = self.initial(claim, &promises);
         let round = State::Looking(Round::new(initial, self.config.min_interval, now));
         let before = std::mem::replace(&mut self.state, round);
         self.tell_all();
@@ -189,6 +197,9 @@ impl Election {
     pub fn lost(&mut self, peer: ServerId, now: Instant) {
         if self.quorums.votes(peer) {
             self.lost.insert(peer, now);
+            if let State::Looking(round) = &mut self.state {
+                round.answered_empty.remove(&peer);
+            }
             self.conclude(now);
         }
     }

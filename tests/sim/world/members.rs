@@ -216,9 +216,11 @@ impl World {
             window,
             snapshot_size_factor: Some(config.snapshot_size_factor),
         };
+        let integrity = found.integrity();
+        let committed = found.start.storage.committed();
         let worker = MemberWorker::new(found.start.storage, found.epochs, promises.last, policy, rules);
         let (recovered, window) = (found.start.recovered, found.window);
-        let start = MemberStart { recovered, doubtful, promises, window };
+        let start = MemberStart { recovered, integrity, committed, promises, window };
         let now = self.now(who);
         let member = Member::new(config, start, now, self.watcher.clone());
         let machine = &mut self.machines[who];
@@ -376,6 +378,7 @@ impl World {
                     self.hang_up(who, link.0);
                 }
                 MemberOutput::Disk(op) => self.hand_over(who, op),
+                MemberOutput::Warning(warning) => self.say(|| warning.to_string()),
                 MemberOutput::Role(change) => self.role(who, &change),
                 MemberOutput::NewConfig { ensemble, active } => self.new_config(who, ensemble, active),
                 MemberOutput::Transferred(result) => {

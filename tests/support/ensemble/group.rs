@@ -122,9 +122,12 @@ impl Group {
         // Equal histories: of the first two the higher number leads, and who comes later follows.
         let other = voters.map(|m| m.id).filter(|id| *id < first).max();
         let other = other.ok_or_else(|| format!("server {first} has no voter below it"))?;
+        // The two must not wait for the voters that are started later.
+        group.lines.push("emptyMemberWait=0".to_owned());
         for id in [first, other] {
             group.launch(id)?;
         }
+        group.lines.pop();
         let (site, limit) = (first, SETTLE);
         match group.member(site).wait_serving(limit)? {
             Mode::Leader => {}

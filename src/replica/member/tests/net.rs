@@ -64,6 +64,8 @@ pub struct Cluster {
     pub files: BTreeMap<i64, (Ensemble, Option<Ensemble>)>,
     /// Answers to promotions.
     pub reports: Vec<PromotionReport>,
+    /// Warnings of all members, each with its sender.
+    pub warnings: Vec<(i64, Warning)>,
     cut_off: Vec<i64>,
     next_accepted: u64,
     adjust: fn(&mut MemberConfig),
@@ -91,6 +93,7 @@ impl Cluster {
             ensemble,
             files,
             reports: Vec::new(),
+            warnings: Vec::new(),
             cut_off: Vec::new(),
             next_accepted: 0,
             adjust,
@@ -120,10 +123,13 @@ impl Cluster {
         let policy = SnapshotPolicy::new(&Default::default(), 1);
         let member_rules = MemberRules { tree, window: config.window, snapshot_size_factor: Some(0.33) };
         let last = found.promises.last;
+        let integrity = found.integrity();
+        let committed = found.start.storage.committed();
         let worker = MemberWorker::new(found.start.storage, found.epochs, last, policy, member_rules);
         let start = MemberStart {
             recovered: found.start.recovered,
-            doubtful: found.start.doubtful,
+            integrity,
+            committed,
             promises: found.promises,
             window: found.window,
         };
@@ -211,6 +217,7 @@ impl Cluster {
             return false;
         }
         let done = s.worker.handle(&mut s.ops);
+        s.worker.refresh();
         for answer in done {
             let reloaded = matches!(answer, DiskDone::Reloaded { .. });
             s.member.handle(MemberInput::Disk(answer), now);
@@ -238,6 +245,7 @@ impl Cluster {
             MemberOutput::Heartbeat { to, heartbeat } => {
                 self.give(to.0, MemberInput::Heartbeat { from: ServerId(id), heartbeat });
             }
+            MemberOutput::Warning(warning) => self.warnings.push((id, warning)),
             MemberOutput::Promoted(report) => self.reports.push(report),
             MemberOutput::Dial { link, to, relay } => self.dial(id, link, to.0, relay),
             MemberOutput::Send { link, item } => self.send(id, link, item),

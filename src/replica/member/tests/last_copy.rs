@@ -1,0 +1,128 @@
+//! Ensembles in which most disks are empty, and one member has the only copy of the data.
+
+use super::*;
+use crate::disk::Disk as _;
+use crate::disk::mem::MemDisk;
+
+const WAIT_MS: u64 = 10_000;
+
+fn as_in_production(config: &mut MemberConfig) {
+    config.self_repair = true;
+    config.empty_wait = Duration::from_millis(WAIT_MS);
+    config.record_commits = true;
+}
+
+/// A stopped ensemble with `/kept`, in which only member 1 still has its disk.
+fn only_one_disk_left(voters: i64) -> Cluster {
+    let mut cluster = Cluster::new(voters, as_in_production);
+    cluster.elect();
+    let mut client = cluster.connect(1);
+    assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
+    cluster.pass(2000);
+    // The process is killed, but the machine keeps its power.
+    let survivor = MemDisk::with(cluster.disks[&1].state());
+    (1..=voters).for_each(|id| cluster.kill(id));
+    cluster.disks = [(1, survivor)].into();
+    cluster
+}
+
+fn warned(cluster: &Cluster, is: impl Fn(&Warning) -> bool) -> bool {
+    cluster.warnings.iter().any(|(_, warning)| is(warning))
+}
+
+#[test]
+fn a_new_ensemble_waits_only_for_voters_that_are_silent() {
+    let mut cluster = Cluster::new(3, as_in_production);
+    cluster.pass(1000);
+    assert!(cluster.leader().is_some() && cluster.warnings.is_empty());
+
+    let mut cluster = Cluster::new(3, as_in_production);
+    cluster.kill(1);
+    cluster.pass(WAIT_MS - 100);
+    assert_eq!(cluster.leader(), None);
+    cluster.pass(1000);
+    assert!(cluster.leader().is_some());
+    assert!(warned(&cluster, |warning| *warning == Warning::NewEnsemble([ServerId(1)].into())));
+}
+
+#[test]
+fn the_last_copy_is_elected_in_any_start_order() {
+    for order in [&[1, 2, 3][..], &[2, 1, 3], &[3, 2, 1], &[5, 4, 3, 2, 1], &[2, 3, 1, 4, 5]] {
+        let mut cluster = only_one_disk_left(order.len() as i64);
+        for id in order {
+            cluster.start(*id);
+            cluster.pass(2000);
+        }
+        assert_eq!(cluster.elect(), 1, "{order:?}");
+        assert!(order.iter().all(|id| cluster.exists(*id, "/kept")), "{order:?}");
+        assert!(warned(&cluster, |warning| matches!(warning, Warning::BestCopy(_))));
+    }
+}
+
+#[test]
+fn an_empty_member_that_has_heard_of_data_never_starts_a_new_ensemble() {
+    let mut cluster = only_one_disk_left(3);
+    cluster.start(1);
+    cluster.start(2);
+    cluster.pass(2 * WAIT_MS);
+    assert_eq!(cluster.leader(), None, "member 3 may have more");
+    assert!(warned(&cluster, |warning| *warning == Warning::WaitsForVoters([ServerId(3)].into())));
+    cluster.kill(1);
+    cluster.start(3);
+    cluster.pass(6 * WAIT_MS);
+    assert_eq!(cluster.leader(), None);
+}
+
+#[test]
+fn damaged_files_may_be_the_better_copy_and_block_the_election() {
+    let mut cluster = only_one_disk_left(3);
+    let damaged = MemDisk::with(cluster.disks[&1].state());
+    assert!(damaged.damage("/data/version-2/currentEpoch".as_ref(), |bytes| bytes.fill(0)));
+    cluster.disks.insert(2, damaged);
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.pass(6 * WAIT_MS);
+    assert_eq!(cluster.leader(), None);
+}
+
+#[test]
+fn a_leader_without_the_committed_data_is_refused_until_the_operator_decides() {
+    let mut cluster = only_one_disk_left(3);
+    cluster.start(2);
+    cluster.start(3);
+    cluster.elect();
+    cluster.start(1);
+    cluster.pass(10_000);
+    let survivor = &cluster.servers[&1];
+    assert!(survivor.member.refuses_leader() && !survivor.roles.iter().any(|role| role.serving));
+    assert!(warned(&cluster, |warning| matches!(warning, Warning::Refused(_))));
+    assert!(cluster.disks[&1].exists("/data/before-resync-100000002/README".as_ref()).unwrap());
+
+    for id in [2, 3] {
+        cluster.kill(id);
+        cluster.disks.remove(&id);
+    }
+    cluster.start(2);
+    cluster.start(3);
+    assert_eq!(cluster.elect(), 1);
+    assert!(cluster.exists(3, "/kept") && !cluster.servers[&1].member.refuses_leader());
+}
+
+#[test]
+fn an_uncommitted_tail_is_saved_before_it_is_cut() {
+    let mut cluster = Cluster::new(3, as_in_production);
+    let leader = cluster.elect();
+    let mut client = cluster.connect(leader);
+    let followers: Vec<i64> = (1..=3).filter(|id| *id != leader).collect();
+    followers.iter().for_each(|id| cluster.servers.get_mut(id).unwrap().stalled = true);
+    assert_eq!(cluster.create(&mut client, "/unacknowledged"), None);
+    (1..=3).for_each(|id| cluster.kill(id));
+    followers.iter().for_each(|id| cluster.start(*id));
+    cluster.elect();
+    cluster.start(leader);
+    cluster.elect();
+    assert!(!cluster.exists(leader, "/unacknowledged"));
+    let state = cluster.disks[&leader].state();
+    let saved = state.names.keys().filter(|path| path.starts_with("/log/oxkeeper/cut"));
+    let mut contents = saved.filter_map(|path| state.read(path));
+    assert!(contents.any(|bytes| String::from_utf8_lossy(bytes).contains("/unacknowledged")));
+}

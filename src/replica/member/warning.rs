@@ -1,0 +1,51 @@
+//! Decisions about data that an operator has to know of.
+
+use super::committed::Refusal;
+use crate::types::ServerId;
+use crate::zab::Vote;
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// A decision that may cost data, or that keeps a member from serving.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Warning {
+    /// An empty member votes for a new ensemble although these voters were never heard.
+    NewEnsemble(BTreeSet<ServerId>),
+    /// An empty member knows that the ensemble has data, and has not heard these voters.
+    WaitsForVoters(BTreeSet<ServerId>),
+    /// An empty member votes for this copy, because no quorum has data.
+    BestCopy(Vote),
+    /// The member does not follow a leader that lacks committed transactions.
+    Refused(Refusal),
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let list =
+            |ids: &BTreeSet<ServerId>| ids.iter().map(ServerId::to_string).collect::<Vec<_>>().join(", ");
+        match self {
+            Warning::NewEnsemble(silent) => write!(
+                f,
+                "this member has no data and votes for a new, empty ensemble: no answer from {} within emptyMemberWait",
+                list(silent)
+            ),
+            Warning::WaitsForVoters(silent) => write!(
+                f,
+                "this member has no data, but the ensemble has: it does not vote until the others have a leader or every \
+                 voter has answered. Start {}, with an empty data directory if the disk is lost",
+                list(silent)
+            ),
+            Warning::BestCopy(vote) => write!(
+                f,
+                "no quorum of the voters has data: this empty member votes for the best copy, that of {} up to {}. If \
+                 disks were lost, later writes were lost with them",
+                vote.leader, vote.zxid
+            ),
+            Warning::Refused(refusal) => write!(
+                f,
+                "{refusal}. This member keeps its files and serves nobody. To keep its data, stop the other members, move \
+                 their version-2 and oxkeeper directories away and start them again. To give its data up, do that here"
+            ),
+        }
+    }
+}
