@@ -14,12 +14,24 @@ use clap::Args;
 
 use super::rescue;
 use crate::limits::{HEARTBEAT_TIMEOUT_MS, SWITCH_TIMEOUT_MS};
-use crate::zab::sites::{Promotion, PromotionReport, Verdict};
+use crate::zab::sites::{Promotion, PromotionReport, SiteState, Verdict};
 
 const POLL: Duration = Duration::from_millis(50);
 
 /// The leader may still hand over while the end of the request is on its way there.
 const SWITCH_GIVEN_UP: Duration = Duration::from_millis(SWITCH_TIMEOUT_MS + HEARTBEAT_TIMEOUT_MS);
+
+const LAPSED: &str =
+    "no majority of this site answered in time, or the active site answered again; nothing was changed";
+
+const NOT_HANDED_OVER: &str = "the other site did not hand over and stays active: see its leader's log";
+
+const RECORDED: &str = "The promotion is recorded and stays in force: this site has the votes, and the other site stops \
+    serving as soon as it reaches this member. To complete it, start the members of this site. To withdraw it, start the \
+    other site while it can reach this member, and run oxkeeper promote --force there.";
+
+const UNKNOWN: &str = "The promotion may be recorded. Run oxkeeper promote --dry-run here before the other site serves \
+    again: it shows which site is the active one.";
 
 /// Make this site the one that votes (root only, on one member of the standby site)
 ///
@@ -63,27 +75,35 @@ fn promote(args: &PromoteArgs) -> Result<String, i32> {
     }
 }
 
+/// Watches the member until its site serves. A pending request is always waited for, also past `--timeout`, so that the
+/// command can say whether anything has changed.
 fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
     let begun = Instant::now();
     loop {
         sleep(POLL);
-        let why = match ask(args, Promotion { planned: args.planned, force: false, dry_run: true })?.verdict {
+        let report = ask(args, Promotion { planned: args.planned, force: false, dry_run: true })
+            .inspect_err(|_| eprintln!("oxkeeper promote: {UNKNOWN}"))?;
+        let why = match report.verdict {
             Verdict::Serving => {
                 return Ok(format!("this site serves after {:.1} s", begun.elapsed().as_secs_f64()));
             }
-            Verdict::Possible if begun.elapsed() < SWITCH_GIVEN_UP => continue,
-            Verdict::Possible => {
-                return Err(failed(
-                    "the other site did not hand over and stays active: see its leader's log",
-                ));
-            }
-            Verdict::UnderWay => "its members are still electing or synchronising: see their logs".to_owned(),
-            // Members tell no position while they write the new generation.
+            // Members report no position while they write the new generation.
             Verdict::Refused(why) => why,
+            Verdict::UnderWay | Verdict::Possible => {
+                "its members are still electing or synchronising: see their logs".to_owned()
+            }
         };
-        if begun.elapsed().as_secs() >= u64::from(args.timeout) {
-            return Err(failed(&format!("this site does not serve after {} s: {why}", args.timeout)));
-        }
+        let is_late = begun.elapsed().as_secs() >= u64::from(args.timeout);
+        let remains = match report.site {
+            Some(SiteState::Standby) if !args.planned => return Err(failed(LAPSED)),
+            Some(SiteState::Standby) if begun.elapsed() >= SWITCH_GIVEN_UP => {
+                return Err(failed(NOT_HANDED_OVER));
+            }
+            Some(SiteState::Active) if is_late => RECORDED,
+            None if is_late => UNKNOWN,
+            _ => continue,
+        };
+        return Err(failed(&format!("this site does not serve after {} s: {why}\n{remains}", args.timeout)));
     }
 }
 

@@ -20,6 +20,9 @@ pub const SWITCH_LAG_MS: u64 = 2000;
 /// How long the leader holds writes back for a planned switch. Past it the switch is given up.
 pub const SWITCH_TIMEOUT_MS: u64 = 5000;
 
+/// How long an unplanned promotion waits for fresh heartbeats from its own site. Past it the request lapses.
+pub const TAKE_OVER_MS: u64 = 4 * HEARTBEAT_MS;
+
 /// Positions of the leader that a lagging member remembers. Past it every second one is dropped.
 pub const LAG_SAMPLES: usize = 1024;
 

@@ -62,6 +62,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("epoch-at-uptodate", "NEWLEADER is acknowledged without writing currentEpoch (ZOOKEEPER-1282)"),
     ("memory-kept", "the tree is not taken to the log's end between two roles (ZOOKEEPER-2845)"),
     ("old-site-wins", "a site that starts again elects a leader before it has heard the other site"),
+    ("survivor-confirms", "a lone survivor of a lost site lets its restarted members vote"),
+    ("failed-promotion-lingers", "a promotion begins on the word of members that no longer answer"),
     ("switch-loses-writes", "a planned switch does not wait until the standby site has every write"),
     ("log-runs-on", "a member looks before its log is settled (ZOOKEEPER-4712)"),
     ("applied-at-proposal", "a follower applies a proposal before its commit"),

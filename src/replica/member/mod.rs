@@ -235,7 +235,7 @@ impl Member {
             }
             MemberInput::Heartbeat { from, heartbeat } => self.hear_heartbeat(from, heartbeat, now),
             MemberInput::PeerLost(peer) => {
-                self.sites.iter_mut().for_each(|sites| sites.lost(peer));
+                self.lose_site_member(peer, now);
                 if let Some(survey) = self.history.survey() {
                     survey.lost(peer);
                 }

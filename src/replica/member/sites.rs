@@ -20,6 +20,10 @@ impl Member {
         self.change_sites(now, |sites| sites.hear(from, heartbeat, now.mono));
     }
 
+    pub(super) fn lose_site_member(&mut self, peer: ServerId, now: Now) {
+        self.change_sites(now, |sites| sites.lost(peer, now.mono));
+    }
+
     pub(super) fn promote(&mut self, asked: Promotion, now: Now) {
         self.sites_timeout(now);
         let report = match self.phase {
@@ -49,6 +53,8 @@ impl Member {
         let sites = self.sites.as_deref_mut()?;
         let (generation, confirmed, led) = (sites.generation(), sites.is_confirmed(), sites.has_leader());
         let result = change(sites);
+        // Done here, and not only in `Sites::update`, so that a lapsed confirmation withdraws the vote below.
+        sites.expire(now.mono);
         let news = sites.is_confirmed() != confirmed || (sites.has_leader() && !led);
         if sites.generation() != generation {
             self.enter_generation(now);

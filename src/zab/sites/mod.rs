@@ -8,14 +8,16 @@
 //! * The generation only grows. Two operators who promote at once begin the same one.
 //! * A member votes only in a confirmed generation. It is confirmed by a majority of the standby site (a later
 //!   generation would need one of them), by a member of the active site that has it confirmed, or by an operator.
-//! * A confirmation is not stored: a site that starts again as a whole may have been replaced meanwhile.
+//! * A confirmation holds only while the site stays alive. It is not stored, and a voter drops it as soon as it hears
+//!   no majority of either site. From then on the site looks lost to an operator, who may promote the other one. A lone
+//!   survivor that kept its confirmation would pass it on to members that restart, and both sites would serve.
 //! * The first leader of a generation holds the floor: the end of the most advanced copy among those who confirmed it.
 //!   The old voters confirm a planned switch after they have stopped, so that it loses no committed transaction.
 
 mod lag;
 mod promotion;
 
-pub use promotion::{Promotion, PromotionReport, Verdict};
+pub use promotion::{Promotion, PromotionReport, SiteState, Verdict};
 
 use super::quorum::{Quorum, server_id};
 use crate::config::quorum::Ensemble;
@@ -23,6 +25,7 @@ use crate::limits::{HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, SWITCH_HEARTBEAT_MS};
 use crate::peer::{Heartbeat, Lag, Position};
 use crate::types::{Generation, Instant, ServerId, Zxid, invariant, mutant};
 use lag::LagTracker;
+use promotion::TakeOver;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -45,6 +48,8 @@ pub struct Sites {
     next_heartbeat: Instant,
     /// A planned switch is asked for until then.
     switch_until: Option<Instant>,
+    /// An unplanned promotion that waits for this site's members to answer.
+    take_over: Option<TakeOver>,
 }
 
 /// The sites as metrics and console show them.
@@ -79,6 +84,7 @@ impl Sites {
             entered: now,
             next_heartbeat: now,
             switch_until: None,
+            take_over: None,
         }
     }
 
@@ -117,6 +123,7 @@ impl Sites {
     pub fn enter(&mut self, generation: Generation, now: Instant) {
         invariant!(generation > self.generation, "generation {generation} follows {}", self.generation);
         (self.generation, self.floor, self.switch_until) = (generation, None, None);
+        self.take_over = None;
         (self.lag, self.entered) = (LagTracker::new(now), now);
     }
 
@@ -130,6 +137,8 @@ impl Sites {
         if !self.quorums.iter().any(|site| site.votes(from)) {
             return;
         }
+        // After a pause of this process, the gap has to be noticed before fresh heartbeats hide it.
+        self.expire(now);
         self.members.insert(from, (heartbeat, now));
         if heartbeat.generation > self.generation {
             self.enter(heartbeat.generation, now);
@@ -143,6 +152,7 @@ impl Sites {
         } else if let Some(position) = heartbeat.position.filter(|_| heartbeat.leads) {
             self.lag.leader_is_at(position.last, now);
         }
+        self.complete_take_over(now);
     }
 
     /// The floor, if a majority of the standby site is in this generation. Members without data count in a new ensemble
@@ -155,15 +165,32 @@ impl Sites {
     }
 
     /// The election connection to a member is gone.
-    pub fn lost(&mut self, peer: ServerId) {
+    pub fn lost(&mut self, peer: ServerId, now: Instant) {
         self.members.remove(&peer);
+        self.expire(now);
+    }
+
+    /// Forgets silent members, requests whose time is over, and a confirmation that no majority backs any more.
+    pub fn expire(&mut self, now: Instant) {
+        let me = self.me;
+        self.members.retain(|id, (_, heard)| *id == me || now.since(*heard) < HEARTBEAT_TIMEOUT);
+        self.switch_until.take_if(|until| now >= *until);
+        self.take_over.take_if(|take_over| take_over.has_expired(now));
+        // A member that has not heard of a new generation yet is alive all the same.
+        let heard: BTreeSet<ServerId> = self.members.keys().copied().chain([me]).collect();
+        let is_backed = self.active().holds(&heard) || self.floor_by_standby().is_some();
+        if self.active().votes(me) && !is_backed && !mutant::on("survivor-confirms") {
+            self.floor = None;
+        }
     }
 
     /// Takes this member's own state, and completes it. Returns it if it is to be sent now.
     pub fn update(&mut self, mut own: Heartbeat, now: Instant) -> Option<Heartbeat> {
-        self.members.retain(|_, (_, heard)| now.since(*heard) < HEARTBEAT_TIMEOUT);
-        self.switch_until.take_if(|until| now >= *until);
-        if own.serves {
+        self.expire(now);
+        // A voter goes on serving for `syncLimit` after its site has gone, so its own state proves nothing for long.
+        let served = self.members.get(&self.me).is_some_and(|(before, _)| before.serves);
+        let site_serves = self.majority(self.active(), |member| member.serves);
+        if own.serves && (!served || site_serves || !self.active().votes(self.me)) {
             self.confirm(Zxid::new(self.generation.first_epoch(), 0));
         }
         if let Some(position) =

@@ -3,13 +3,16 @@
 //! # Invariants
 //!
 //! * A dry run and a refusal change nothing.
+//! * An unplanned promotion changes nothing until a majority of the site has sent a heartbeat *after* the request. Older
+//!   heartbeats may be those of members that have died since. Entering the generation on their word would leave a
+//!   promotion that failed, but takes effect whenever this member is heard again.
 //! * Nothing promotes a site of which no majority answers with data: it could not elect a leader.
 //! * Asking again is harmless.
 
 use super::{HEARTBEAT_TIMEOUT, Sites};
-use crate::limits::{HEARTBEAT_MS, SWITCH_LAG_MS, SWITCH_TIMEOUT_MS};
+use crate::limits::{HEARTBEAT_MS, SWITCH_LAG_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
 use crate::peer::{Heartbeat, Position};
-use crate::types::{Generation, Instant, ServerId};
+use crate::types::{Generation, Instant, ServerId, Zxid, mutant};
 use crate::zab::Quorum;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -38,6 +41,32 @@ pub enum Verdict {
     Refused(String),
 }
 
+/// How far the site of the member that was asked is on its way to the votes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum SiteState {
+    /// It is the standby site, and no request is pending.
+    Standby,
+    /// A request is pending. Within seconds it either takes effect or lapses.
+    Pending,
+    /// It has the votes. That is durable, whether or not the site serves.
+    Active,
+}
+
+/// An unplanned promotion that has not taken effect yet.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TakeOver {
+    asked_at: Instant,
+    force: bool,
+    /// The end of the copy that was reported to the operator.
+    floor: Zxid,
+}
+
+impl TakeOver {
+    pub(super) fn has_expired(&self, now: Instant) -> bool {
+        now.since(self.asked_at) >= Duration::from_millis(TAKE_OVER_MS)
+    }
+}
+
 /// The answer to a [`Promotion`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PromotionReport {
@@ -45,12 +74,15 @@ pub struct PromotionReport {
     pub findings: Vec<String>,
     /// The decision.
     pub verdict: Verdict,
+    /// The state after the decision. A server of an earlier release does not report it.
+    #[serde(default)]
+    pub site: Option<SiteState>,
 }
 
 impl PromotionReport {
     /// A refusal before anything was looked at.
     pub fn refused(why: &str) -> PromotionReport {
-        PromotionReport { findings: Vec::new(), verdict: Verdict::Refused(why.to_owned()) }
+        PromotionReport { findings: Vec::new(), verdict: Verdict::Refused(why.to_owned()), site: None }
     }
 }
 
@@ -76,7 +108,18 @@ impl Sites {
             Some(_) if asked.planned => self.ask_for_switch(asked, now),
             Some((best, _)) => self.take_over(asked, best, now),
         };
-        PromotionReport { findings, verdict: verdict.unwrap_or_else(|why| Verdict::Refused(why.to_owned())) }
+        let verdict = verdict.unwrap_or_else(|why| Verdict::Refused(why.to_owned()));
+        PromotionReport { findings, verdict, site: Some(self.site_state()) }
+    }
+
+    fn site_state(&self) -> SiteState {
+        if !self.stands_by() {
+            SiteState::Active
+        } else if self.take_over.is_some() || self.wants_switch() {
+            SiteState::Pending
+        } else {
+            SiteState::Standby
+        }
     }
 
     /// This site has the votes already, and no leader.
@@ -116,7 +159,7 @@ impl Sites {
     }
 
     fn take_over(&mut self, asked: Promotion, best: Position, now: Instant) -> Result<Verdict, &'static str> {
-        let next = self.next_generation()?;
+        self.next_generation()?;
         let objections = [
             (
                 self.of(self.standby()).any(|(_, member)| member.hears_active),
@@ -135,9 +178,28 @@ impl Sites {
             return Err(why);
         }
         Ok(unless_dry(asked, || {
-            self.enter(next, now);
-            self.confirm(best.last);
+            let pending = TakeOver { asked_at: now, force: asked.force, floor: best.last };
+            self.take_over.get_or_insert(pending).force |= asked.force;
+            self.complete_take_over(now);
         }))
+    }
+
+    /// Enters the next generation once a majority of this site has answered since the request.
+    pub(super) fn complete_take_over(&mut self, now: Instant) {
+        let Some((asked, next)) = self.take_over.zip(self.generation.next()) else { return };
+        let is_fresh = |id: &ServerId| {
+            *id == self.me
+                || self.members.get(id).is_some_and(|(_, heard)| *heard > asked.asked_at)
+                || mutant::on("failed-promotion-lingers")
+        };
+        let with_data = self.of(self.standby()).filter(|(_, member)| member.position.is_some());
+        let answered = with_data.map(|(id, _)| id).filter(is_fresh).collect();
+        let active_answers = self.of(self.standby()).any(|(_, member)| member.hears_active);
+        if self.standby().holds(&answered) && (asked.force || !active_answers) {
+            let best = self.most_advanced(self.standby()).map_or(Zxid::ZERO, |(position, _)| position.last);
+            self.enter(next, now);
+            self.confirm(best.max(asked.floor));
+        }
     }
 
     fn next_generation(&self) -> Result<Generation, &'static str> {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::disk::Disk as _;
-use crate::zab::sites::{Promotion, Verdict};
+use crate::zab::sites::{Promotion, SiteState, Verdict};
 
 const FIRST: [i64; 3] = [1, 2, 3];
 const SECOND: [i64; 3] = [4, 5, 6];
@@ -209,4 +209,43 @@ fn without_its_standby_a_site_restarts_one_by_one_or_by_an_operators_word() {
     start(&mut cluster, &FIRST);
     promoted(&mut cluster, 2, FORCED);
     assert_eq!(generation(&cluster, 2), 0);
+}
+
+#[test]
+fn a_lone_survivor_does_not_bring_a_replaced_site_back() {
+    let mut cluster = two_sites();
+    cluster.cut_off(&FIRST);
+    kill(&mut cluster, &[2, 3]);
+    cluster.pass(4000);
+    promoted(&mut cluster, 4, PLAIN);
+    cluster.servers.get_mut(&1).unwrap().roles.clear();
+    start(&mut cluster, &[2, 3]);
+    cluster.pass(60_000);
+    assert!(!has_served(&cluster, &FIRST) && cluster.servers[&1].member.site_status().unwrap().unconfirmed);
+}
+
+#[test]
+fn a_promotion_that_its_own_site_does_not_answer_changes_nothing() {
+    let mut cluster = two_sites();
+    kill(&mut cluster, &FIRST);
+    cluster.cut_off(&[4]);
+    assert_eq!(promote(&mut cluster, 4, PLAIN), Verdict::UnderWay);
+    assert_eq!(cluster.reports.last().unwrap().site, Some(SiteState::Pending));
+    cluster.pass(1500);
+    promote(&mut cluster, 4, Promotion { dry_run: true, ..PLAIN });
+    assert_eq!(cluster.reports.last().unwrap().site, Some(SiteState::Standby));
+    start(&mut cluster, &FIRST);
+    cluster.cut_off(&[]);
+    assert!(FIRST.contains(&cluster.elect()) && generation(&cluster, 4) == 0);
+}
+
+#[test]
+fn a_recorded_promotion_is_withdrawn_by_promoting_the_old_site() {
+    let mut cluster = two_sites();
+    kill(&mut cluster, &FIRST);
+    promoted(&mut cluster, 4, PLAIN);
+    kill(&mut cluster, &[5, 6]);
+    start(&mut cluster, &FIRST);
+    promoted(&mut cluster, 1, FORCED);
+    assert!(FIRST.contains(&cluster.elect()) && cluster.exists(1, "/both"));
 }
