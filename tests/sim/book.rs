@@ -49,6 +49,8 @@ pub struct Page {
     pub emptied: bool,
     /// An emptied disk looks like that of a new server: nobody tells it that it is none.
     pub as_new: bool,
+    /// A majority of the disks was emptied together with this one, so it has to vote for the copy that is left.
+    pub in_empty_majority: bool,
     /// Did a bit of its files flip, and is the disk still that one?
     pub damaged: bool,
     /// It found that its log may have lost something, then.
@@ -81,6 +83,7 @@ impl Page {
             wiped: false,
             emptied: false,
             as_new: false,
+            in_empty_majority: false,
             damaged: false,
             doubtful: None,
             group: 0,

@@ -25,6 +25,7 @@ mod heap;
 mod history;
 mod images;
 mod lagging;
+mod last_copy;
 mod model;
 #[cfg(feature = "mutants")]
 mod mutant_search;

@@ -21,6 +21,12 @@ pub struct Shape {
     pub observers: usize,
     /// Are the observers a second site?
     pub second_site: bool,
+    /// The first member begins with the data of a standalone server, and the others with none.
+    pub grows: bool,
+    /// `dataLogDir` is not `dataDir`.
+    pub separate_log_dir: bool,
+    /// Empty members wait for silent voters, and disks refresh their marks and the committed zxid, as in a real server.
+    pub guards_data: bool,
     /// Do reconfigurations happen?
     pub reconfigures: bool,
     pub clients: usize,
@@ -81,6 +87,9 @@ impl Shape {
             voters,
             observers,
             second_site: false,
+            grows: false,
+            separate_log_dir: false,
+            guards_data: false,
             reconfigures: rng.below(4) == 0,
             clients,
             depth: [1, 1, 4][rng.below(3) as usize],

@@ -10,8 +10,9 @@ use crate::crowds::{
     crowds, fan_out, large_session, large_tables, large_tables_and_a_lost_leader, long_multi,
 };
 use crate::heap::{MS, SECOND};
+use crate::last_copy::{emptied_majority, growth, lost_log_disk, old_damage};
 use crate::plan::Plan;
-use crate::sites::two_sites;
+use crate::sites::{failed_promotion, lone_survivor, two_sites};
 
 /// Seeds that a scenario may take at most.
 pub const SEEDS: u64 = 400;
@@ -275,6 +276,30 @@ pub const ALL: &[Scenario] = &[
         &["I14"],
         27,
     ),
+    row(
+        "empty members elect each other before the member with the data is heard",
+        "empty-members-elect",
+        &["I1", "I2", "I3", "I14"],
+        0,
+    )
+    .shaped(emptied_majority),
+    row("nobody is elected when only a minority has data", "last-copy-unelected", &["I15"], 0)
+        .shaped(emptied_majority),
+    row(
+        "new members outvote the standalone server that they were added to",
+        "standalone-data-ignored",
+        &["I1", "I2"],
+        0,
+    )
+    .shaped(growth),
+    row(
+        "a member votes with its snapshots after its log disk was lost",
+        "lost-log-disk-unnoticed",
+        &["I14"],
+        0,
+    )
+    .shaped(lost_log_disk),
+    row("an old bad record is cut off as an interrupted write", "marks-lag", &["I14"], 0).shaped(old_damage),
     row("ZOOKEEPER-2325: an emptied disk is trusted", "emptied-disk-trusted", &["I14"], 10),
     row(
         "an emptied disk is trusted when it is filled, before it adopts an epoch",
@@ -375,6 +400,10 @@ pub const ALL: &[Scenario] = &[
     row("a multi-read is answered in one step", "long-read-at-once", &["I15"], 0).shaped(large_tables),
     row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 0).shaped(small_steps),
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
+    row("a lone survivor lets its lost site vote again", "survivor-confirms", &["I3"], 0)
+        .shaped(lone_survivor),
+    row("a promotion that failed takes effect later", "failed-promotion-lingers", &["I3"], 0)
+        .shaped(failed_promotion),
     row("a planned switch leaves acknowledged writes behind", "switch-loses-writes", &["I1", "I2"], 11)
         .shaped(two_sites),
     row("a commit overtakes the answer to an earlier sync", "sync-after-later-commits", &["I11"], 0)

@@ -32,6 +32,38 @@ pub fn two_sites(plan: &mut Plan) {
     plan.faults = Some(faults);
 }
 
+/// Two sites with only these faults.
+fn scripted(plan: &mut Plan, faults: Vec<Fault>) {
+    two_sites(plan);
+    plan.length = 60 * SECOND;
+    plan.faults = Some(faults);
+}
+
+/// One follower outlives the loss of its site, and is still running when the others start again behind the broken link.
+pub fn lone_survivor(plan: &mut Plan) {
+    scripted(plan, vec![Fault { at: 10 * SECOND, lasts: 20 * SECOND, what: What::LoseSiteButOne }]);
+}
+
+/// Two standby members stop answering just before the third is asked to promote. The old site comes back, and so does
+/// the member that was asked.
+pub fn failed_promotion(plan: &mut Plan) {
+    let fault = |at: u64, lasts: u64, what| Fault { at: at * MS, lasts: lasts * MS, what };
+    let mut faults: Vec<Fault> =
+        (0..3).map(|who| fault(10_000, 10_000, What::Crash { who, op: None })).collect();
+    for who in [4, 5] {
+        faults.push(fault(15_000, 2000, What::Pause { who }));
+        faults.push(fault(16_900, 3000, What::Crash { who, op: None }));
+    }
+    faults.push(fault(15_500, 0, What::FailPromotion { who: 3 }));
+    faults.push(fault(18_000, 20_000, What::Crash { who: 3, op: None }));
+    scripted(plan, faults);
+}
+
+#[test]
+fn neither_a_lone_survivor_nor_a_failed_promotion_makes_a_second_history() {
+    crate::last_copy::run_each(&[lone_survivor, failed_promotion]);
+}
+
 #[test]
 fn promotions_keep_one_history() {
     let mut total = Summary::default();

@@ -54,6 +54,14 @@ impl Check for DiskFaults {
                     id(*who)
                 ))
             }
+            // An empty majority may vote for a copy that has everything, because nobody could be elected otherwise.
+            Seen::Voted { who, note }
+                if view.book.pages[*who].in_empty_majority
+                    && note.leader != id(*who)
+                    && note.zxid.0 >= view.history.last() =>
+            {
+                Ok(())
+            }
             // Who lost everything learns before it votes. One that looks like a new server may say that it holds nothing.
             Seen::Voted { who, note }
                 if view.book.pages[*who].wiped

@@ -59,6 +59,13 @@ pub enum What {
     Stall { who: Who, extra: Time },
     /// The process dies and its disk is emptied.
     Wipe { who: Who },
+    /// All processes die, and all disks but one with the whole history are emptied. The members start in any order, and
+    /// the one with the data is not heard for the length of the fault.
+    WipeMajority,
+    /// The process dies and its `dataLogDir` is emptied.
+    LoseLogDisk { who: Who },
+    /// The process dies, and a bit flips in a record that was logged long ago.
+    FlipOldRecord { who: Who },
     /// A bit of a file of the log, or of a snapshot, flips; the process dies with it, or lives on.
     Flip { who: Who, log: bool, dies: bool },
     /// Clients lose their connections.
@@ -70,6 +77,10 @@ pub enum What {
     /// The active site loses its connection to the other one, then its power. An operator promotes the other one. Then the
     /// old site starts again, and stays cut off for the length of the fault.
     LoseSite,
+    /// The same, but one follower of the old site keeps running.
+    LoseSiteButOne,
+    /// An operator asks this member for a promotion that must fail, and gives up.
+    FailPromotion { who: Who },
     /// A member leaves the ensemble, or joins it, by a client's request.
     Reconfigure { joins: Option<Who>, leaves: Option<Who>, observer: bool },
 }

@@ -1,4 +1,4 @@
-//! Worlds that begin with a history: every disk holds the same snapshot.
+//! Worlds that begin with a history: some or all disks hold the same snapshot.
 //!
 //! # Invariants
 //!
@@ -14,8 +14,8 @@ use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
 use oxkeeper::types::Zxid;
 
 impl World {
-    /// All members begin with an empty tree after `zxid`.
-    pub(super) fn begin_at(&mut self, zxid: Zxid) {
+    /// The first `members` begin with an empty tree after `zxid`.
+    pub(super) fn begin_at(&mut self, zxid: Zxid, members: usize) {
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: 0, kind: kind::ERROR };
         let record = Record { header, txn: Txn::Error { err: 0 }, digest: None };
         let bytes = Bytes::from(record.to_bytes());
@@ -24,7 +24,7 @@ impl World {
         if let Err(what) = self.history.deliver(&log[0]) {
             panic!("{what}");
         }
-        for who in 0..self.machines.len() {
+        for who in 0..members {
             self.write_snapshot(who, zxid);
             let page = &mut self.book.pages[who];
             (page.log, page.durable) = (log.clone(), zxid.0);

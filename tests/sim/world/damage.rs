@@ -4,13 +4,16 @@
 //!
 //! * What is chosen by number is counted: who asks for number 0 learns how many there are.
 
-use super::World;
+use super::injected::ports;
+use super::{Event, World};
 use crate::book::id;
 use crate::fates::fates;
+use crate::heap::{MS, SECOND, Time};
 use crate::net::Who;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::media::SECTOR;
 use oxkeeper::disk::mem::MemDisk;
+use oxkeeper::replica::member::Warning;
 use std::path::PathBuf;
 
 /// Edits a file; what it held is so many bytes long.
@@ -43,6 +46,63 @@ impl World {
                 all.swap_remove(number)
             }),
         };
+    }
+
+    /// See [`What::WipeMajority`](crate::faults::What::WipeMajority).
+    pub(super) fn wipe_majority(&mut self, unheard_for: Time) {
+        let last = self.history.log.last().expect("a history");
+        let holders: Vec<Who> = self.book.holders(last.zxid, last.chain).into_iter().collect();
+        let survivor = holders[self.rng.below(holders.len() as u64) as usize];
+        for who in 0..self.machines.len() {
+            self.die(who, true);
+        }
+        for who in 0..self.machines.len() {
+            if who != survivor {
+                self.empty(who);
+                self.book.pages[who].as_new = true;
+                self.book.pages[who].in_empty_majority = true;
+                ports(None).for_each(|port| self.net.cut(survivor, who, port));
+            }
+            let wait = self.rng.below(unheard_for.min(2 * SECOND));
+            self.heap.after(wait, Event::Start { who });
+        }
+    }
+
+    pub(super) fn lose_log_disk(&mut self, who: Who, lasts: Time) {
+        self.die(who, true);
+        let state = self.machines[who].disk.state();
+        let disk = MemDisk::with(state.clone());
+        for path in state.names.keys().filter(|path| path.starts_with(self.dirs.data_log())) {
+            disk.remove(path).expect("a file");
+        }
+        self.machines[who].disk = MemDisk::with(disk.state());
+        self.book.pages[who].damaged = true;
+        self.heap.after(lasts + MS, Event::Start { who });
+    }
+
+    /// The member must recognize this as damage, and not as an interrupted write.
+    pub(super) fn flip_old_record(&mut self, who: Who) {
+        self.die(who, false);
+        let disk = MemDisk::with(self.machines[who].disk.state());
+        let logs = oxkeeper::storage::names::logs(&disk, &self.dirs.log()).expect("a disk in memory");
+        let newest = logs.last().expect("a log");
+        disk.damage(&newest.path, |bytes| {
+            let written = bytes.iter().rposition(|byte| *byte != 0).expect("records");
+            bytes[written / 2] ^= 0x40;
+        });
+        self.machines[who].disk = disk;
+        self.book.pages[who].damaged = true;
+        let repaired = self.summary.repaired;
+        self.start(who);
+        assert!(self.summary.repaired > repaired, "I14: {} cuts acknowledged records off its log", id(who));
+    }
+
+    /// No run lets a leader without the committed history be elected, so no member has a reason to refuse one.
+    pub(super) fn warned(&mut self, who: Who, warning: &Warning) {
+        self.say(|| format!("{} warns: {warning}", id(who)));
+        if matches!(warning, Warning::Refused(_)) {
+            self.must(Some(format!("{} refuses its leader: {warning}", id(who))));
+        }
     }
 
     /// A file of a member that is down is damaged, or gone. Others hold everything by now.

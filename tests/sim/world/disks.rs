@@ -96,6 +96,9 @@ impl World {
         if p.busy {
             return;
         }
+        if self.plan.shape.guards_data {
+            p.worker.refresh();
+        }
         let done = p.worker.check();
         if !done.is_empty() {
             if let Some(p) = &mut self.machines[who].process {

@@ -78,6 +78,9 @@ impl World {
             }
             What::Stall { who, extra } => self.machines[who].stall = extra,
             What::Wipe { who } => self.wipe(who, lasts),
+            What::WipeMajority => self.wipe_majority(lasts),
+            What::LoseLogDisk { who } => self.lose_log_disk(who, lasts),
+            What::FlipOldRecord { who } => self.flip_old_record(who),
             What::Flip { who, log, dies } => self.flip(who, log, dies),
             What::Disconnect => {
                 for number in 0..self.clients.len() {
@@ -93,6 +96,8 @@ impl World {
             }
             What::SwitchSites => self.begin_promotion(None),
             What::LoseSite => self.begin_promotion(Some(lasts)),
+            What::LoseSiteButOne => self.lose_site_but_one(lasts),
+            What::FailPromotion { who } => self.ask_once(who),
             What::Reconfigure { joins, leaves, observer } => self.reconfigure(joins, leaves, observer),
         }
     }
@@ -120,6 +125,7 @@ impl World {
                     self.release(to, from);
                 }
             }
+            What::WipeMajority => self.heal(),
             What::Slow { from, to, .. } => self.net.slow(from, to, 0),
             What::Full { who } => self.machines[who].disk.set_capacity(None),
             What::DiskFails { who, .. } => self.replace_disk(who),

@@ -268,6 +268,10 @@ impl World {
         (config.init_limit, config.sync_limit) = (INIT_LIMIT, SYNC_LIMIT);
         config.window = self.plan.shape.window;
         config.self_repair = true;
+        if self.plan.shape.guards_data {
+            config.empty_wait = config.tick * INIT_LIMIT;
+            config.record_commits = true;
+        }
         config.pace = self.plan.pace;
         if self.plan.shape.second_site {
             config.second_site = config.ensemble.observers().collect();
@@ -378,7 +382,7 @@ impl World {
                     self.hang_up(who, link.0);
                 }
                 MemberOutput::Disk(op) => self.hand_over(who, op),
-                MemberOutput::Warning(warning) => self.say(|| warning.to_string()),
+                MemberOutput::Warning(warning) => self.warned(who, &warning),
                 MemberOutput::Role(change) => self.role(who, &change),
                 MemberOutput::NewConfig { ensemble, active } => self.new_config(who, ensemble, active),
                 MemberOutput::Transferred(result) => {

@@ -222,7 +222,10 @@ impl World {
             history: History::new(replica.tree),
             checks: Checks::new(plan.only, plan.off.clone()),
             watcher: Arc::new(Watcher { expired: AtomicU64::new(0), digests: checks(&plan, 9) }),
-            dirs: Dirs::new(Path::new("/data"), Path::new("/data")),
+            dirs: Dirs::new(
+                Path::new("/data"),
+                Path::new(if plan.shape.separate_log_dir { "/log" } else { "/data" }),
+            ),
             floor: 0,
             asking: true,
             promises: 0,
@@ -241,7 +244,10 @@ impl World {
             world.machines.iter_mut().for_each(|m| m.drift = rng.below(100_001) as i64 - 50_000);
         }
         if let Some(left) = left {
-            world.begin_at(Zxid::new(1, u32::MAX - 1 - left));
+            world.begin_at(Zxid::new(1, u32::MAX - 1 - left), members);
+        }
+        if world.plan.shape.grows {
+            world.begin_at(Zxid::new(0, 5), 1);
         }
         world
     }

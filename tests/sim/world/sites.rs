@@ -7,9 +7,10 @@
 //!   majority of its site held.
 
 use super::injected::ports;
-use super::{Event, World};
+use super::{Event, SYNC_LIMIT, TICK, World};
 use crate::book::id;
 use crate::check::Checks;
+use crate::faults::What;
 use crate::heap::{MS, SECOND, Time};
 use crate::history::{self, History};
 use crate::net::Who;
@@ -26,6 +27,8 @@ pub struct Promoting {
     stage: Stage,
     /// A member has said that only `--force` helps.
     force: bool,
+    /// The member of the old site that keeps running.
+    survivor: Option<Who>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -53,12 +56,23 @@ impl World {
         let ready = self.sites(active).1.all(|who| self.book.pages[who].current > active.first_epoch());
         let Some(generation) = active.next().filter(|_| ready && self.promotion.is_none()) else { return };
         let stage = if outage.is_some() { Stage::CutOff } else { Stage::Asking { held: 0 } };
-        self.promotion = Some(Promoting { generation, outage, stage, force: false });
+        self.promotion = Some(Promoting { generation, outage, stage, force: false, survivor: None });
         if outage.is_some() {
             self.between_sites(|world, from, to| ports(None).for_each(|port| world.net.cut(from, to, port)));
         }
         let wait = self.rng.below(SECOND);
         self.heap.after(wait, Event::Operator);
+    }
+
+    pub(super) fn lose_site_but_one(&mut self, outage: Time) {
+        self.begin_promotion(Some(outage));
+        let Some(generation) = self.promotion.as_ref().map(|promotion| promotion.generation) else { return };
+        let survivor = self.sites(generation).1.find(|who| Some(*who) != self.book.leader());
+        self.promotion.iter_mut().for_each(|promotion| promotion.survivor = survivor);
+    }
+
+    pub(super) fn ask_once(&mut self, who: Who) {
+        self.tell(who, MemberInput::Promote(Promotion::default()));
     }
 
     fn between_sites(&mut self, mut each: impl FnMut(&mut World, Who, Who)) {
@@ -76,12 +90,16 @@ impl World {
     }
 
     pub(super) fn operate(&mut self) {
-        let Some(Promoting { generation, outage, stage, force }) = self.promotion else { return };
+        let Some(Promoting { generation, outage, stage, force, survivor }) = self.promotion else { return };
         let (new, old) = self.sites(generation);
         let mut wait = 500 * MS;
         match (stage, outage) {
             (Stage::CutOff, _) => {
-                old.for_each(|who| self.die(who, true));
+                old.filter(|who| Some(*who) != survivor).for_each(|who| self.die(who, true));
+                // The operator makes sure that the site serves nobody.
+                if survivor.is_some() {
+                    wait = 2 * Time::from(SYNC_LIMIT) * TICK;
+                }
                 let mut held: Vec<usize> = new.map(|who| self.held_by(who)).collect();
                 held.sort_unstable();
                 self.set_stage(Stage::Asking { held: held[held.len() / 2] });
@@ -131,6 +149,12 @@ impl World {
 
     /// A leader is established. The first one of a promoted site decides what is left of the history.
     pub(super) fn site_leads(&mut self, who: Who, epoch: u32) {
+        let failed = self.schedule.iter().any(|fault| matches!(fault.what, What::FailPromotion { .. }));
+        assert!(
+            !failed || Generation::of(epoch) == Generation::FIRST,
+            "I3: {} leads epoch {epoch:#x} after a promotion that failed",
+            id(who)
+        );
         let Some(Promoting { generation, outage, stage: Stage::Asking { held }, .. }) = self.promotion else {
             return;
         };
