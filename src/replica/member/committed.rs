@@ -12,33 +12,14 @@
 //!
 //! Neither reveals a foreign history that had already passed the learner's zxid at its last election.
 
-use super::warning::Warning;
+use super::warning::{Refusal, Warning};
 use super::{Member, MemberOutput, Phase, RoleEnd};
 use crate::limits::COMMIT_RECORD_MS;
 use crate::peer::{Notification, Packet, PacketKind, PeerState};
 use crate::replica::DiskOp;
 use crate::types::{Instant, Now, ServerId, Zxid};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
-
-/// A leader that lacks committed transactions.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Refusal {
-    leader: ServerId,
-    epoch: u32,
-    committed: Zxid,
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Refusal { leader, epoch, committed } = self;
-        write!(
-            f,
-            "{leader} leads epoch {epoch} without the transactions up to {committed}, which were committed"
-        )
-    }
-}
 
 /// What a learner knows of a leader when the synchronization begins.
 #[derive(Clone, Copy, Debug)]

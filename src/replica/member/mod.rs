@@ -40,13 +40,12 @@ mod wrong_leader;
 #[cfg(test)]
 mod tests;
 
-pub use committed::Refusal;
 pub use config::{Integrity, MemberConfig, MemberStart};
 pub use io::{LinkItem, MemberInput, MemberOutput};
 pub use role::RoleChange;
 pub use snapshot::OpenSnapshot;
 pub use status::MemberStatus;
-pub use warning::Warning;
+pub use warning::{Refusal, Warning};
 
 use super::{Conn, Event, Input, Node, Observe, Request, Shared, StorageState, ToLeader};
 use crate::disk::Durable;

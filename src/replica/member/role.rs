@@ -4,7 +4,7 @@
 //!
 //! * A member serves clients only in the role that it reported last, and only if it said so.
 
-use super::committed::Refusal;
+use super::warning::Refusal;
 use crate::types::{Generation, ServerId, ServerRole};
 use std::fmt;
 

@@ -1,10 +1,27 @@
 //! Decisions about data that an operator has to know of.
 
-use super::committed::Refusal;
-use crate::types::ServerId;
+use crate::types::{ServerId, Zxid};
 use crate::zab::Vote;
 use std::collections::BTreeSet;
 use std::fmt;
+
+/// A leader that lacks committed transactions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Refusal {
+    pub(super) leader: ServerId,
+    pub(super) epoch: u32,
+    pub(super) committed: Zxid,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Refusal { leader, epoch, committed } = self;
+        write!(
+            f,
+            "{leader} leads epoch {epoch} without the transactions up to {committed}, which were committed"
+        )
+    }
+}
 
 /// A decision that may cost data, or that keeps a member from serving.
 #[derive(Clone, PartialEq, Eq, Debug)]
