@@ -1,6 +1,7 @@
 //! The file `oxkeeper/committed`: a zxid up to which the log is known to be committed.
 //!
-//! The value is a lower bound, so it is rewritten in place without a sync. A file that is missing or torn means that
+//! The value is a lower bound, so it is rewritten in place without a sync. Only the first value is synced: after a
+//! power cut even an old bound shows that an empty leader lacks something. A file that is missing or torn means that
 //! nothing is known. The file is removed durably before the history that it describes is replaced.
 
 use super::error::{Result, StorageError};
@@ -25,8 +26,12 @@ pub(super) fn read<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
 
 pub(super) fn write<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> io::Result<()> {
     let path = dirs.own().join(NAME);
-    let mut file = if disk.exists(&path)? { disk.open_write(&path)? } else { disk.create_new(&path)? };
-    file.write_all_at(encode(zxid).as_bytes(), 0)
+    let text = encode(zxid);
+    if disk.exists(&path)? {
+        disk.open_write(&path)?.write_all_at(text.as_bytes(), 0)
+    } else {
+        disk.replace(&path, text.as_bytes()).map(drop)
+    }
 }
 
 /// Removes the file if it names a transaction after `end`.

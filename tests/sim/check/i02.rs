@@ -16,7 +16,8 @@ impl Check for AckedForEver {
         match seen {
             Seen::Role { who, change } if change.role == ServerRole::Leader && change.serving => {
                 // One that stood still may be established when a later epoch has begun: it commits nothing any more.
-                let earlier = |e: &&history::Entry| Zxid(e.zxid).epoch() < change.epoch;
+                // Its own epoch has transactions already only if members without disks have begun it a second time.
+                let earlier = |e: &&history::Entry| Zxid(e.zxid).epoch() <= change.epoch;
                 let Some(told) = view.history.log.iter().rfind(earlier) else { return Ok(()) };
                 let own = &view.book.pages[*who].log;
                 match history::entry(own, told.zxid) {
