@@ -10,6 +10,7 @@
 mod addresses;
 mod faults;
 mod handover;
+mod last_copy;
 mod network;
 mod operations;
 mod quarantine;
