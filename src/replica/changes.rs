@@ -32,6 +32,9 @@ pub(super) struct NodeState {
     /// Raw stat.
     pub stat: StatPersisted,
     pub children: i64,
+    /// The number of the next sequential child. It equals `stat.cversion` until the counter overflows: the tree only
+    /// ever raises its counter, while ZooKeeper's admission wraps it for as long as the node has outstanding changes.
+    pub sequence: i32,
     pub acl: AclList,
     /// The node's digest ([`digest::of`]) with this stat.
     pub digest: u32,
@@ -177,8 +180,10 @@ impl OutstandingChanges {
             return change.state.as_ref().map(Cow::Borrowed).ok_or(Code::NoNode);
         }
         let node = self.in_tree(tree, path).ok_or(Code::NoNode)?;
+        let stat = node.persisted();
         Ok(Cow::Owned(NodeState {
-            stat: node.persisted(),
+            stat,
+            sequence: stat.cversion,
             children: node.child_count() as i64,
             acl: node.acl().clone(),
             digest: node.digest(),

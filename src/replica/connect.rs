@@ -72,7 +72,7 @@ impl Node {
             self.shared.note(&Event::Session { id, what, conn: Some(&conn) });
             return self.hold(conn, session);
         }
-        let origin = Origin { conn: conn.clone(), xid: 0, op: OpCode::CreateSession, asked: None };
+        let origin = Origin::new(conn.clone(), 0, OpCode::CreateSession);
         match &mut self.role {
             RoleState::Looking => {}
             RoleState::ReadOnly => {

@@ -33,19 +33,22 @@ impl Node {
     pub(super) fn learner_request(&mut self, request: Request, now: Now) {
         let session = request.conn.session_id();
         let local = request.conn.session().is_some_and(|s| s.is_local());
+        let mut create2_parts = Vec::new();
         let refused = match request.op {
             None => Some(Code::Unimplemented),
             Some(_) if request.refusal.is_some() => request.refusal,
             Some(_) if is_closing(&request.conn) => Some(Code::SessionExpired),
             Some(op) if op.is_ordered() && self.storage == StorageState::Failed => Some(Code::SystemError),
-            Some(op) if forwards(op) && !decodes(op, &request.record) => Some(Code::MarshallingError),
+            Some(op) if forwards(op) && !decodes(op, &request.record, &mut create2_parts) => {
+                Some(Code::MarshallingError)
+            }
             Some(op) if forwards(op) && local => self.upgrade_by_leader(op, &request, now).err(),
             Some(_) => None,
         };
         match (refused, request.op) {
             (Some(code), _) => self.wait(session, Waiting::Refused(request, code), now),
             (None, Some(OpCode::CloseSession)) if local => self.wait(session, Waiting::Read(request), now),
-            (None, Some(op)) if op.is_ordered() => self.forward(op, session, request),
+            (None, Some(op)) if op.is_ordered() => self.forward(op, session, request, create2_parts),
             (None, _) => self.wait(session, Waiting::Read(request), now),
         }
     }
@@ -69,7 +72,7 @@ impl Node {
         self.answer_waiting(&shared, &store, entry, now);
     }
 
-    fn forward(&mut self, op: OpCode, session: SessionId, request: Request) {
+    fn forward(&mut self, op: OpCode, session: SessionId, request: Request, create2_parts: Vec<usize>) {
         let audited = self.shared.audited();
         let RoleState::Learning(learning) = &mut self.role else { return };
         if op == OpCode::CloseSession
@@ -84,7 +87,7 @@ impl Node {
         } else {
             let asked =
                 audited.then(|| Box::new(Asked { record: record.clone(), identities: identities.clone() }));
-            let origin = Some(Origin { conn: request.conn, xid, op, asked });
+            let origin = Some(Origin { conn: request.conn, xid, op, asked, create2_parts });
             learning.push(session, Waiting::Write { op, xid, origin, received });
         }
         learning.send(Forwarded { session, cxid: xid, op: op.number(), record }, identities);
@@ -160,6 +163,7 @@ impl Node {
                     pending.stages.received = received;
                     if let Some(origin) = origin {
                         pending.source = Source::Client(origin);
+                        pending.restore_create2_parts();
                     }
                     return Some(SessionQueue { requests, sessions, reads_after: 0 });
                 }
@@ -288,9 +292,17 @@ fn forwards(op: OpCode) -> bool {
     op.is_ordered() && !matches!(op, OpCode::CloseSession | OpCode::Sync)
 }
 
-fn decodes(op: OpCode, record: &[u8]) -> bool {
-    match op {
-        OpCode::Multi => MultiCursor::each(record, drop).is_ok(),
-        _ => Decoded::of_record(op, record).is_some(),
+/// Whether the request is well formed. Also collects the positions of the `create2` parts of a multi.
+fn decodes(op: OpCode, record: &[u8], create2_parts: &mut Vec<usize>) -> bool {
+    if op != OpCode::Multi {
+        return Decoded::of_record(op, record).is_some();
     }
+    let mut position = 0;
+    let decoded = MultiCursor::each(record, |part| {
+        if part.op == OpCode::Create2 {
+            create2_parts.push(position);
+        }
+        position += 1;
+    });
+    decoded.is_ok()
 }

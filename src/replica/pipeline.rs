@@ -15,7 +15,7 @@ use crate::auth::Identities;
 use crate::error::Code;
 use crate::limits::CHANGES_KEPT;
 use crate::proto::OpCode;
-use crate::txn::{Record, Txn, TxnHeader, UnreadParts};
+use crate::txn::{Record, Txn, TxnHeader, UnreadParts, kind};
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, SessionId, Zxid};
 use bytes::Bytes;
@@ -84,6 +84,15 @@ pub(super) struct Origin {
     pub op: OpCode,
     /// What was asked and by whom, kept for the audit alone.
     pub asked: Option<Box<Asked>>,
+    /// On a learner: the parts of a multi that the client sent as `create2`. The leader's transaction has them as
+    /// `create`, but their results must include the stat.
+    pub create2_parts: Vec<usize>,
+}
+
+impl Origin {
+    pub fn new(conn: Arc<Conn>, xid: i32, op: OpCode) -> Origin {
+        Origin { conn, xid, op, asked: None, create2_parts: Vec::new() }
+    }
 }
 
 /// A request as it came.
@@ -135,8 +144,17 @@ impl Pending {
             return false;
         };
         unread.read(most, parts);
-        self.unread.take_if(|unread| unread.left() == 0);
+        if self.unread.take_if(|unread| unread.left() == 0).is_some() {
+            self.restore_create2_parts();
+        }
         true
+    }
+
+    /// Gives the decoded parts of a multi the types that the client asked for: see [`Origin::create2_parts`].
+    pub fn restore_create2_parts(&mut self) {
+        if let Source::Client(origin) = &self.source {
+            self.record.txn.retype_creates(&origin.create2_parts, kind::CREATE2);
+        }
     }
 
     /// The client of this member that waits for it.

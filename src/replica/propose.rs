@@ -50,7 +50,7 @@ impl Node {
             (None, Some(OpCode::CloseSession)) => {
                 let id = request.conn.session_id();
                 let (conn, xid, received) = (request.conn, request.xid, request.received);
-                let origin = Origin { conn, xid, op: OpCode::CloseSession, asked: None };
+                let origin = Origin::new(conn, xid, OpCode::CloseSession);
                 self.close_session(id, xid, Source::Client(origin), Some(received), now);
             }
             (None, Some(op)) => self.write(op, request, now),
@@ -104,7 +104,7 @@ impl Node {
             Some(Admitted::Txn(record)) => {
                 let Request { record: bytes, identities, .. } = request;
                 let asked = self.shared.audited().then(|| Box::new(Asked { record: bytes, identities }));
-                let origin = Origin { conn: request.conn, xid: request.xid, op, asked };
+                let origin = Origin { asked, ..Origin::new(request.conn, request.xid, op) };
                 self.propose(record, Source::Client(origin), Some(request.received), now);
             }
         }
@@ -247,14 +247,20 @@ impl Node {
     }
 
     /// Puts a transaction under way: to the log, and into the order of replies.
-    pub(super) fn propose(&mut self, record: Record, source: Source, received: Option<Instant>, now: Now) {
+    pub(super) fn propose(
+        &mut self,
+        mut record: Record,
+        source: Source,
+        received: Option<Instant>,
+        now: Now,
+    ) {
         let zxid = record.header.zxid;
         // Earlier steps have paid for the other changes of a long multi.
         let most = match record.txn {
             Txn::Multi(_) => 2 * self.shared.config.portion("multi-admitted-at-once"),
             _ => usize::MAX,
         };
-        self.proposer.append(&record);
+        self.proposer.append(&mut record);
         let received = received.unwrap_or(now.mono);
         let stages = StageTimes { received, admitted: now.mono, ..Default::default() };
         self.pipeline.push(Entry::Txn(Pending { record, unread: None, source, stages }));

@@ -8,8 +8,8 @@ use super::arena::Arena;
 use super::changes::OutstandingChanges;
 use super::txn_pool::TxnPool;
 use crate::tree::Tree;
-use crate::txn::{Record, encode};
-use crate::types::Zxid;
+use crate::txn::{Record, encode, kind};
+use crate::types::{Zxid, mutant};
 use crate::zab::Proposal;
 
 pub(super) struct Proposer {
@@ -41,9 +41,18 @@ impl Proposer {
         (self.last, self.outstanding) = (last, OutstandingChanges::new(tree, self.digests));
     }
 
-    pub fn append(&mut self, record: &Record) {
+    /// Encodes a transaction for the log and the learners.
+    ///
+    /// ZooKeeper 3.5, 3.6 and 3.8.0 silently stop applying a multi at a part of type `create2`, so such a part is
+    /// written as the equivalent `create`. `record` keeps the original type, which decides the form of the reply.
+    pub fn append(&mut self, record: &mut Record) {
         self.last = record.header.zxid;
+        let create2_parts = record.txn.parts_of_kind(kind::CREATE2);
+        if !mutant::on("create2-logged-in-multi") {
+            record.txn.retype_creates(&create2_parts, kind::CREATE);
+        }
         let bytes = self.arena.make(record.expected_len(), |out| encode(record, out));
+        record.txn.retype_creates(&create2_parts, kind::CREATE2);
         self.appends.push(Proposal { zxid: self.last, bytes });
     }
 

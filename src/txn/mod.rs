@@ -139,6 +139,27 @@ pub enum Txn {
     Multi(Vec<SubTxn>),
 }
 
+impl Txn {
+    /// The positions of the parts of a multi that have the type `of`.
+    #[inline]
+    pub fn parts_of_kind(&self, of: i32) -> Vec<usize> {
+        let Txn::Multi(parts) = self else { return Vec::new() };
+        parts.iter().enumerate().filter(|(_, part)| part.kind == of).map(|(at, _)| at).collect()
+    }
+
+    /// Gives the creates at these positions of a multi the type `to`, which is [`kind::CREATE`] or [`kind::CREATE2`].
+    /// Both have the same body and the same effect; only the reply differs. The parts of a failed multi stay errors.
+    #[inline]
+    pub fn retype_creates(&mut self, positions: &[usize], to: i32) {
+        let Txn::Multi(parts) = self else { return };
+        for at in positions {
+            if let Some(SubTxn { kind, txn: Txn::Create(_) }) = parts.get_mut(*at) {
+                *kind = to;
+            }
+        }
+    }
+}
+
 /// One part of a multi: its own kind and body.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SubTxn {

@@ -17,6 +17,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("one-shot-stays", "a one-shot watch is not used up"),
     ("cversion-skips-delete", "the client's cversion does not count deletes"),
     ("sequence-without-padding", "a sequence number is not padded to ten digits"),
+    ("sequence-stops-in-multi", "the sequence counter does not wrap between the parts of a multi"),
+    ("create2-logged-in-multi", "a create2 in a multi is logged with a type that Java before 3.7 skips"),
     ("multi-partial", "a failed multi applies its first parts"),
     ("acl-ignored", "WRITE is not checked"),
     ("auth-empty", "an entry of scheme auth without anybody behind it is dropped instead of refused"),

@@ -46,9 +46,9 @@ impl Admission<'_> {
         let parent = if mutant::on("error-code") { parent.map_err(|_| Code::NodeExists)? } else { parent? };
         self.require(&parent.acl, OpCode::Create)?;
         let path = if mode.is_sequential() && mutant::on("sequence-without-padding") {
-            format!("{}{}", new.path, parent.stat.cversion)
+            format!("{}{}", new.path, parent.sequence)
         } else if mode.is_sequential() {
-            format!("{}{:010}", new.path, parent.stat.cversion)
+            format!("{}{:010}", new.path, parent.sequence)
         } else {
             self.txn_pool.path(new.path)
         };
@@ -63,7 +63,7 @@ impl Admission<'_> {
         let len = new.data.map_or(0, <[u8]>::len) as i64;
         self.quota(&path, len, 1)?;
         self.may_grow()?;
-        let cversion = parent.stat.cversion.wrapping_add(1);
+        let cversion = parent.sequence.wrapping_add(1);
         // Most znodes have the list of their parent: one for both.
         let list = if *parent.acl == *acl { parent.acl.clone() } else { acl.as_slice().into() };
         let node = self.new_node(&path, new.data, list, self.new_owner(new.kind, mode));
@@ -122,6 +122,7 @@ impl Admission<'_> {
         }
         let mut after = parent.with_stat(stat);
         after.children += 1;
+        after.sequence = if mutant::on("sequence-stops-in-multi") { stat.cversion } else { cversion };
         self.outstanding.put(self.zxid, parent_path, from, before, Some(after), mark.as_deref_mut());
         let (path, at, node) = node;
         self.outstanding.put(self.zxid, path, at, 0, Some(node), mark);
@@ -140,6 +141,7 @@ impl Admission<'_> {
         NodeState {
             stat,
             children: 0,
+            sequence: 0,
             acl,
             digest: digest::of(path, data, &stat),
             data_len: data.map_or(0, <[u8]>::len) as i64,

@@ -263,3 +263,53 @@ fn long_answers_that_nobody_reads_end_their_connection() {
     assert!(conn.phase() == Phase::Closed && conn.unsent_pieces() < OUTGOING_HARD + (9 << 20));
     assert_eq!(w.shared.outstanding(), 0);
 }
+
+#[test]
+fn a_create2_in_a_multi_is_logged_as_a_create_and_answered_with_its_stat() {
+    use crate::txn::{self, kind};
+    let part = |kind: CreateKind, path: &'static str| {
+        let request =
+            Request::Create { kind, path: path.into(), data: None, acl: vec![Acl::open()], flags: 0 };
+        MultiOp { op: kind.op(), request }
+    };
+    let parts = vec![
+        part(CreateKind::Create2, "/a"),
+        part(CreateKind::Create, "/b"),
+        part(CreateKind::Create2, "/c"),
+    ];
+    for (member, parts_at_once) in [(0, 1), (0, 1000), (1, 1), (1, 1000)] {
+        let mut e = Ensemble::new(2, |config| config.parts_at_once = parts_at_once);
+        let conn = e.connect(member);
+        e.send(member, &conn, 1, OpCode::Multi, &Request::Multi(parts.clone()));
+        e.work_off();
+        let logged = txn::decode(&e.history.last().expect("a transaction").bytes).unwrap();
+        assert_eq!(logged.txn.parts_of_kind(kind::CREATE), [0, 1, 2]);
+        let reply = e.members[member].frames(&conn).pop().expect("a reply");
+        let mut r = Reader::new(&reply[16..]);
+        for (expected, path) in [(kind::CREATE2, "/a"), (kind::CREATE, "/b"), (kind::CREATE2, "/c")] {
+            assert_eq!((r.i32().unwrap(), r.bool().unwrap(), r.i32().unwrap()), (expected, false, 0));
+            assert_eq!(r.string().unwrap().as_deref(), Some(path));
+            if expected == kind::CREATE2 {
+                assert_eq!(records::read_stat(&mut r).unwrap().czxid, logged.header.zxid.0);
+            }
+        }
+        e.assert_equal();
+    }
+}
+
+#[test]
+fn sequence_numbers_wrap_within_a_multi() {
+    use crate::txn::{CreateTxn, Txn, TxnHeader, kind};
+    let mut w = World::plain();
+    let mut tree = Tree::new(w.shared.config().tree);
+    let last = CreateTxn { path: "/last".into(), parent_cversion: i32::MAX - 1, ..CreateTxn::default() };
+    let header = TxnHeader { zxid: Zxid(1), kind: kind::CREATE, ..TxnHeader::default() };
+    tree.apply(&header, &Txn::Create(last), &mut crate::tree::Changes::unheard());
+    w.node.restored(Recovered { tree, sessions: HashMap::new() }, w.now);
+    let conn = w.connect();
+    w.ask(&conn, OpCode::Multi, &creates(&vec!["/n".to_owned(); 4], 2));
+    for path in ["/n2147483646", "/n2147483647", "/n-2147483648", "/n-2147483647"] {
+        assert!(w.shared.store().tree.find(path).is_some(), "{path}");
+    }
+    assert!(w.node.divergence().is_none());
+}
