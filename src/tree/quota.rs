@@ -237,7 +237,9 @@ impl Tree {
         if name == LIMITS_NAME {
             self.quotas.insert(about);
         } else if name == STATS_NAME {
-            self.count_usage(about);
+            // The tree's running totals make this independent of the size of the subtree.
+            let usage = self.usage(about).unwrap_or_default();
+            self.write_usage(about, usage.znodes as i64, usage.bytes as i64);
         }
     }
 
@@ -269,6 +271,10 @@ impl Tree {
             bytes += self.store.data(id).map_or(0, |d| d.len() as i64);
             open.extend_from_slice(self.store.children(id));
         }
+        self.write_usage(path, count, bytes);
+    }
+
+    fn write_usage(&mut self, path: &str, count: i64, bytes: i64) {
         if let Some(id) = self.find_raw(&format!("{QUOTA_PATH}{path}/{STATS_NAME}")) {
             self.set_usage(id, &StatsTrack::usage(count, bytes));
         }

@@ -193,11 +193,13 @@ impl Watches {
     }
 
     /// Tells every connection that watches for this change, once, in a fixed order, and
-    /// consumes its one-shot watches. A deletion consults both tables.
-    pub fn trigger(&mut self, kind: EventKind, path: &str, hit: &mut dyn FnMut(ConnId)) {
+    /// consumes its one-shot watches. A deletion consults both tables. Returns the number of ancestors and
+    /// watches that it went through.
+    pub fn trigger(&mut self, kind: EventKind, path: &str, hit: &mut dyn FnMut(ConnId)) -> usize {
         if self.is_empty() {
-            return;
+            return 0;
         }
+        let mut visits = 0;
         self.round += 1;
         let round = self.round;
         let mut tell = |watcher: &mut Watcher| {
@@ -207,11 +209,12 @@ impl Watches {
             }
         };
         if !matches!(kind, EventKind::ChildrenChanged) {
-            self.data.fire(&mut self.conns, path, &mut tell);
+            visits += self.data.fire(&mut self.conns, path, &mut tell);
         }
         if matches!(kind, EventKind::ChildrenChanged | EventKind::Deleted) {
-            self.child.fire(&mut self.conns, path, &mut tell);
+            visits += self.child.fire(&mut self.conns, path, &mut tell);
         }
+        visits
     }
 
     /// Is nothing watched at all?

@@ -181,12 +181,19 @@ impl Table {
     }
 
     /// Tells the watchers of a path, and recursive watchers of its ancestors. One-shot
-    /// watches are consumed.
-    pub(super) fn fire(&mut self, conns: &mut Slab<Watcher>, text: &str, tell: &mut dyn FnMut(&mut Watcher)) {
+    /// watches are consumed. Returns the number of ancestors and watches that it went through.
+    pub(super) fn fire(
+        &mut self,
+        conns: &mut Slab<Watcher>,
+        text: &str,
+        tell: &mut dyn FnMut(&mut Watcher),
+    ) -> usize {
+        let mut visits = 0;
         let mut next = self.find_path(text).map_or(NONE, |path| self.paths[path].first);
         while next != NONE {
             let (number, watch) = (next, self.watches[next]);
             next = watch.path_after;
+            visits += 1;
             let watcher = &mut conns[watch.conn];
             if !watcher.alive {
                 continue;
@@ -197,12 +204,18 @@ impl Table {
             }
         }
         if self.recursive == 0 {
-            return;
+            return visits;
         }
+        let blocks: Vec<u64> = chained_blocks(&self.state, text).collect();
         let mut at = text;
         while let Some(parent) = parent(at) {
-            let mut next = self.find_path(parent).map_or(NONE, |path| self.paths[path].first);
+            let chain = (parent.len() / HASH_BLOCK).checked_sub(1).map(|block| blocks[block]);
+            let hash = hash_tail(&self.state, chain, parent);
+            let path = self.by_text.find(hash, |p| *self.paths[p].text == *parent);
+            let mut next = path.map_or(NONE, |path| self.paths[path].first);
+            visits += 1;
             while next != NONE {
+                visits += 1;
                 let watch = &self.watches[next];
                 if watch.modes.get() & mode::RECURSIVE != 0 && conns[watch.conn].alive {
                     tell(&mut conns[watch.conn]);
@@ -211,6 +224,7 @@ impl Table {
             }
             at = parent;
         }
+        visits
     }
 
     /// The living watchers of the path with this number, if it has any.
@@ -243,9 +257,7 @@ impl Table {
     }
 
     fn hash_text(state: &FixedState, text: &str) -> u64 {
-        let mut h = state.build_hasher();
-        h.write(text.as_bytes());
-        h.finish()
+        hash_tail(state, chained_blocks(state, text).last(), text)
     }
 
     fn hash_pair(state: &FixedState, path: u32, conn: u32) -> u64 {
@@ -363,6 +375,34 @@ impl Table {
     pub(super) fn capacity(&self) -> usize {
         self.watches.capacity() + self.paths.capacity()
     }
+}
+
+/// A path is hashed as a chain of blocks of this size, plus a tail. The ancestors of a path share its blocks, so looking
+/// all of them up takes time in proportion to the path's length, and not to its square.
+const HASH_BLOCK: usize = 128;
+
+/// For each complete block of `text`, the hash of everything up to the end of that block.
+fn chained_blocks(state: &FixedState, text: &str) -> impl Iterator<Item = u64> {
+    text.as_bytes().chunks_exact(HASH_BLOCK).scan(None, move |chain, block| {
+        *chain = Some(hash_after(state, *chain, block));
+        *chain
+    })
+}
+
+/// The hash of `text`, given the last of its [`chained_blocks`].
+#[inline]
+fn hash_tail(state: &FixedState, chain: Option<u64>, text: &str) -> u64 {
+    hash_after(state, chain, &text.as_bytes()[text.len() - text.len() % HASH_BLOCK..])
+}
+
+#[inline]
+fn hash_after(state: &FixedState, chain: Option<u64>, bytes: &[u8]) -> u64 {
+    let mut hasher = state.build_hasher();
+    if let Some(chain) = chain {
+        hasher.write_u64(chain);
+    }
+    hasher.write(bytes);
+    hasher.finish()
 }
 
 /// The parent of a path; the root has none.

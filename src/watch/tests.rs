@@ -365,3 +365,17 @@ fn a_listing_goes_on_past_what_ends_between_its_portions() {
     ];
     assert_eq!(out[5..], rest);
 }
+
+#[test]
+fn a_recursive_watch_is_found_at_every_depth_of_a_long_path() {
+    let mut w = Watches::new();
+    // Ancestors of every length modulo the block size of the hash.
+    let path = "/ab".repeat(400);
+    for depth in 1..400 {
+        w.add(ConnId(depth as u64), &path[..3 * depth], WatchKind::Recursive);
+    }
+    let mut told = Vec::new();
+    let visits = w.trigger(EventKind::Created, &path, &mut |c| told.push(c.0));
+    assert!(told.into_iter().eq((1..400).rev()));
+    assert_eq!(visits, 400 + 399);
+}
