@@ -6,8 +6,11 @@
 //! * `super` passes every check of a znode's ACL, and nothing else.
 
 use super::{Identities, Providers};
+use crate::limits::{ACL_COMPARED_PAIRWISE, ACL_ENTRIES_A_UNIT, ACL_ID_BYTES_AN_ENTRY};
 use crate::types::{Acl, Id, mutant};
-use std::collections::BTreeSet;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Whose rights are asked about.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +36,83 @@ pub fn any_of(list: &[Acl], perms: i32, caller: Caller<'_>) -> bool {
     if list.iter().any(|a| granted(a) && a.id.scheme == "world" && a.id.id == "anyone") {
         return true;
     }
-    is_super(caller.identities) || list.iter().filter(|a| granted(a)).any(|a| matched(a, caller))
+    if is_super(caller.identities) {
+        return true;
+    }
+    let mut entries = list.iter().filter(|a| granted(a));
+    if list.len().min(caller.identities.len()) <= ACL_COMPARED_PAIRWISE {
+        return entries.any(|entry| caller.identities.iter().any(|held| matches(held, entry, caller)));
+    }
+    // A client can add hundreds of digests. Like certificates they match only an equal id, so they can be searched.
+    let (mut exact, others): (Vec<&Id>, Vec<&Id>) =
+        caller.identities.iter().partition(|held| matches!(held.scheme.as_str(), "digest" | "x509"));
+    exact.sort_unstable();
+    entries.any(|entry| {
+        let equal = exact.binary_search(&&entry.id).ok().map(|at| &exact[at]);
+        equal.into_iter().chain(&others).any(|held| matches(held, entry, caller))
+    })
+}
+
+/// The units of work of [`any_of`] in the worst case. It is 0 for lists and callers of the usual size.
+pub fn check_cost(list: &[Acl], caller: Caller<'_>) -> u64 {
+    if caller.providers.skip_acl {
+        return 0;
+    }
+    let entries: usize = list.iter().map(|entry| 1 + entry.id.id.len() / ACL_ID_BYTES_AN_ENTRY).sum();
+    ((entries + caller.identities.len()) / ACL_ENTRIES_A_UNIT) as u64
+}
+
+/// The permission checks of one request. Adds up their cost, so that a step can stop in time, and remembers the verdicts
+/// of expensive ones, because the parts of a multi tend to check the same list again and again.
+#[derive(Debug, Default)]
+pub struct AclChecks {
+    /// By the address of the list and the permission bits.
+    verdicts: RefCell<BTreeMap<(usize, i32), Verdict>>,
+    cost: Cell<u64>,
+}
+
+#[derive(Debug)]
+struct Verdict {
+    is_allowed: bool,
+    /// Keeps another list from being allocated at the same address.
+    _list: Arc<[Acl]>,
+}
+
+impl AclChecks {
+    /// Like [`any_of`]. `caller` must be the same in all calls until [`AclChecks::forget_verdicts`].
+    pub fn any_of(&self, list: &Arc<[Acl]>, perms: i32, caller: Caller<'_>) -> bool {
+        let key = (list.as_ptr().addr(), perms);
+        if let Some(verdict) = self.verdicts.borrow().get(&key) {
+            return verdict.is_allowed;
+        }
+        let is_allowed = any_of(list, perms, caller);
+        let cost = check_cost(list, caller);
+        self.cost.set(self.cost.get() + cost);
+        if cost > 0 && !mutant::on("acl-checks-unbounded") {
+            self.verdicts.borrow_mut().insert(key, Verdict { is_allowed, _list: list.clone() });
+        }
+        is_allowed
+    }
+
+    /// Prepares for the request of another caller.
+    #[inline]
+    pub fn forget_verdicts(&self) {
+        let mut verdicts = self.verdicts.borrow_mut();
+        if !verdicts.is_empty() {
+            verdicts.clear();
+        }
+    }
+
+    /// The units of work since the last [`AclChecks::take_cost`].
+    #[inline]
+    pub fn cost(&self) -> u64 {
+        self.cost.get()
+    }
+
+    #[inline]
+    pub fn take_cost(&self) -> u64 {
+        self.cost.take()
+    }
 }
 
 /// Does the list give the caller each of the bits of `perms`, possibly from several entries?
@@ -41,10 +120,8 @@ pub fn all_of(list: &[Acl], perms: i32, caller: Caller<'_>) -> bool {
     (0..32).map(|bit| 1i32 << bit).filter(|bit| perms & bit != 0).all(|bit| any_of(list, bit, caller))
 }
 
-fn matched(entry: &Acl, caller: Caller<'_>) -> bool {
-    caller.identities.iter().any(|held| {
-        held.scheme == entry.id.scheme && caller.providers.matches(&held.scheme, &held.id, &entry.id.id)
-    })
+fn matches(held: &Id, entry: &Acl, caller: Caller<'_>) -> bool {
+    held.scheme == entry.id.scheme && caller.providers.matches(&held.scheme, &held.id, &entry.id.id)
 }
 
 /// A client's list after fix-up, or the verdict INVALIDACL.
@@ -168,6 +245,38 @@ mod tests {
         with(&[], |c| assert_eq!(fix_up(&list, c, &mut 0).map(|fixed| fixed.len()), Ok(30_000)));
         let used = worked().since(begun);
         assert!(used.as_secs() < 1, "{used:?}");
+    }
+
+    #[test]
+    fn many_identities_are_searched_with_the_same_verdicts() {
+        let names: Vec<String> = (0..20).map(|n| format!("u{n}:x")).collect();
+        let mut ids: Vec<(&str, &str)> = names.iter().map(|name| ("digest", name.as_str())).collect();
+        ids.extend([("ip", "10.1.2.3"), ("x509", "CN=unregistered")]);
+        for (last, expected) in [
+            (acl(perms::READ, "digest", "u7:x"), true),
+            (acl(perms::READ, "ip", "10.0.0.0/8"), true),
+            (acl(perms::WRITE, "digest", "u7:x"), false),
+            (acl(perms::READ, "digest", "u7:y"), false),
+            (acl(perms::READ, "ip", "u7:x"), false),
+            (acl(perms::READ, "x509", "CN=unregistered"), false),
+        ] {
+            let others = (0..20).map(|n| acl(perms::ALL, "digest", &format!("v{n}:x")));
+            let list: Vec<Acl> = others.chain([last.clone()]).collect();
+            assert_eq!(with(&ids, |c| any_of(&list, perms::READ, c)), expected, "{last:?}");
+        }
+    }
+
+    #[test]
+    fn a_verdict_is_remembered_for_its_permission_and_its_caller_only() {
+        let list: Arc<[Acl]> = (0..100).map(|n| acl(perms::READ, "digest", &format!("u{n}:x"))).collect();
+        let checks = AclChecks::default();
+        with(&[("digest", "u99:x")], |c| {
+            assert!(checks.any_of(&list, perms::READ, c) && checks.take_cost() > 0);
+            assert!(checks.any_of(&list, perms::READ, c) && checks.take_cost() == 0);
+            assert!(!checks.any_of(&list, perms::WRITE, c));
+        });
+        checks.forget_verdicts();
+        with(&[("digest", "other:x")], |c| assert!(!checks.any_of(&list, perms::READ, c)));
     }
 
     #[test]

@@ -9,7 +9,7 @@
 /// bound is finished.
 pub const STEP_WORK: u64 = 1000;
 
-/// Parts of a multi that one step admits, takes back or applies.
+/// Parts of a multi, or ephemerals of a closing session, that one step admits, takes back or applies.
 pub const PARTS_AT_ONCE: usize = 1000;
 
 /// Parts of a multi-read, names or half KiB of its answer that cost as much as a part of a multi.
@@ -21,18 +21,27 @@ pub const AUDITED_PARTS: usize = 1000;
 /// Changes of applied transactions that one step looks up in the watches, or removes from the outstanding ones.
 pub const CHANGES_AT_ONCE: usize = 4096;
 
+/// Records of applied transactions that may wait for removal, as a multiple of [`PARTS_AT_ONCE`]. Beyond that, client
+/// requests wait until the records are removed. They cannot be removed while a long request is being admitted, so an
+/// unbroken series of long requests would otherwise accumulate them without limit.
+pub const APPLIED_CHANGES_FACTOR: usize = 8;
+
+/// ACL entries and identities that a permission check goes through for one unit of work.
+pub const ACL_ENTRIES_A_UNIT: usize = 16;
+
+/// Bytes of an id that cost as much to compare as one more ACL entry.
+pub const ACL_ID_BYTES_AN_ENTRY: usize = 256;
+
+/// If both an ACL and a client's identities are more than this, the identities are sorted and searched, so that a
+/// check does not compare every entry with every identity.
+pub const ACL_COMPARED_PAIRWISE: usize = 8;
+
 /// Bytes of data, written or answered, that cost as much as a change of a znode.
 pub const BYTES_A_UNIT: usize = 512;
 
 /// Closes of sessions that the server itself has proposed and not yet applied; further ones wait, so that a client's
 /// write never stands behind all sessions of a rack that lost its power.
 pub const CLOSES_UNDER_WAY: usize = 256;
-
-/// Ephemerals of a session that one transaction takes away: those of a larger session go in portions.
-pub const EPHEMERALS_AT_ONCE: usize = 1000;
-
-/// Bytes of their paths: a longer transaction could be more than `jute.maxbuffer` of another server.
-pub const EPHEMERAL_BYTES_AT_ONCE: usize = 256 << 10;
 
 /// Sessions whose time is looked at in one step.
 pub const SESSIONS_AT_ONCE: usize = 1024;

@@ -21,10 +21,10 @@ use super::pipeline::Request;
 use super::read::{self};
 use super::set_watches;
 use super::shared::Shared;
-use crate::auth::AuthOutcome;
 use crate::auth::reason::Reason;
 use crate::auth::rules::{Rule, rule};
 use crate::auth::sasl::Refusal;
+use crate::auth::{AclChecks, AuthOutcome};
 use crate::error::Code;
 use crate::jute::Reader;
 use crate::limits::{LONG_MULTI, LONG_MULTI_WEIGHT};
@@ -103,9 +103,10 @@ fn request(
     let mut long = false;
     if let Some(op) = served
         && !(op.is_ordered() || over_limit || waits || watches.is_some())
-        && let Some(store) = shared.store_for_clients()
+        && let Some(store) = shared.store_for(op)
     {
-        let ask = Ask { conn, xid: header.xid, op, record: r.rest(), holder: Holder::Live, received };
+        let checks = &AclChecks::default();
+        let ask = Ask { conn, xid: header.xid, op, record: r.rest(), holder: Holder::Live, checks, received };
         long = long_answer::is_long(shared, &store, &ask);
         if !long {
             read::answer(shared, &store, &ask, now.mono);

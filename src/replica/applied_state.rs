@@ -1,13 +1,14 @@
-//! How far a node's transactions are committed and applied, and what the round under way has done.
+//! How far transactions are committed and applied, and the operation that holds the tree between two steps.
 //!
 //! # Invariants
 //!
-//! * What is applied is committed. Both only grow, until a role or a database begins.
+//! * `last` never exceeds `committed`. Both only grow until a new role or a new database begins.
 
 use super::long_answer::LongAnswer;
 use super::observe::{Applied, Event, Round, SessionQueue, Work};
 use super::pipeline::{Pending, Request};
 use super::shared::Shared;
+use crate::auth::AclChecks;
 use crate::proto::{MultiCursor, OpCode};
 use crate::tree;
 use crate::types::{SessionId, Zxid};
@@ -28,40 +29,44 @@ pub(super) struct Unanswered {
     pub remembered: usize,
 }
 
-/// A multi that is applied in portions.
-pub(super) struct LongMulti {
+/// A multi, or the close of a session, that is applied in several steps.
+pub(super) struct LongTxn {
     pub taken: Taken,
-    /// Parts that are not applied yet.
-    pub left: usize,
-    /// The first of those in the request, for the audit.
-    pub told: MultiCursor,
+    /// Whether all its changes are in the tree, so that only the end of the transaction is left.
+    pub is_complete: bool,
+    /// For the audit: the position in the request of the next part of a multi.
+    pub audited: MultiCursor,
 }
 
-impl LongMulti {
-    pub fn new(taken: Taken) -> LongMulti {
-        LongMulti { left: taken.pending.parts(), taken, told: MultiCursor::default() }
+impl LongTxn {
+    pub fn new(taken: Taken) -> LongTxn {
+        LongTxn { taken, is_complete: false, audited: MultiCursor::default() }
     }
 }
 
-/// One request that takes several steps ([`super::long_steps`]).
-pub(super) enum LongWork {
-    Multi(LongMulti),
-    Read { request: Request, op: OpCode, answer: LongAnswer },
+/// A `getEphemerals` or multi-read whose answer is built in several steps.
+pub(super) struct LongRead {
+    pub request: Request,
+    pub op: OpCode,
+    pub answer: LongAnswer,
+    pub checks: AclChecks,
+}
+
+/// An operation that must finish before anything else is applied or answered ([`super::long_steps`]).
+pub(super) enum InProgress {
+    Txn(LongTxn),
+    /// The transaction is applied, and its reply waits until all its notifications are queued.
+    Notify(Unanswered),
+    Read(LongRead),
 }
 
 #[derive(Default)]
 pub(super) struct AppliedState {
     committed: Zxid,
     last: Zxid,
-    /// Something may leave that did not fit into the last step.
-    pub behind: bool,
-    /// Nothing behind this transaction is applied before somebody has looked at the tree.
+    /// No transaction after this one is applied until a learner's snapshot has begun.
     pub stop: Option<Zxid>,
-    /// The last transaction, while notifications of it are left.
-    pub unanswered: Option<Box<Unanswered>>,
-    pub long: Option<Box<LongWork>>,
-    /// Waiting reads have their turn before commits, behind the last long read.
-    pub reads_first: bool,
+    in_progress: Option<Box<InProgress>>,
     pub round: Round,
     /// Does anybody want to know of changes? `None`: to be looked up.
     pub has_watchers: Option<bool>,
@@ -80,14 +85,26 @@ impl AppliedState {
         (self.committed, self.last) = (last, last);
     }
 
-    /// Leaves a request for the next step.
-    pub fn keep(&mut self, long: LongWork) {
-        self.long = Some(Box::new(long));
+    /// Leaves an operation for the next step.
+    pub fn keep(&mut self, operation: InProgress) {
+        assert!(self.in_progress.is_none(), "two operations hold the tree");
+        self.in_progress = Some(Box::new(operation));
     }
 
     #[inline]
-    pub fn take_long(&mut self) -> Option<LongWork> {
-        self.long.take().map(|long| *long)
+    pub fn take_in_progress(&mut self) -> Option<InProgress> {
+        self.in_progress.take().map(|operation| *operation)
+    }
+
+    #[inline]
+    pub fn has_in_progress(&self) -> bool {
+        self.in_progress.is_some()
+    }
+
+    /// Records that everything up to `zxid` is applied and answered.
+    #[inline]
+    pub fn advance_to(&mut self, zxid: Zxid) {
+        self.last = self.last.max(zxid);
     }
 
     pub fn commit(&mut self, upto: Zxid) {
@@ -98,7 +115,7 @@ impl AppliedState {
         self.committed
     }
 
-    /// Everything up to here is worked off.
+    /// Everything up to here is applied and answered.
     pub fn last(&self) -> Zxid {
         self.last
     }
@@ -121,9 +138,6 @@ impl AppliedState {
     }
 
     pub fn end_round(&mut self, shared: &Shared) {
-        if !self.behind {
-            self.last = self.committed;
-        }
         shared.note(&Event::Ends(Work::Round));
         shared.note(&Event::Round(std::mem::take(&mut self.round)));
     }

@@ -4,12 +4,12 @@ use super::conn::Conn;
 use super::shared::Shared;
 use super::store::Store;
 use crate::auth::rules::rule;
-use crate::auth::{Caller, Identities, any_of};
+use crate::auth::{AclChecks, Caller, Identities};
 use crate::error::Code;
 use crate::jute::Writer;
 use crate::jute::records::write_stat;
 use crate::proto::OpCode;
-use crate::tree::NodeView;
+use crate::tree::{AclList, NodeView};
 use crate::types::{Acl, Instant};
 use crate::watch::WatchKind;
 
@@ -30,6 +30,7 @@ pub(super) struct Ask<'a> {
     pub op: OpCode,
     pub record: &'a [u8],
     pub holder: Holder<'a>,
+    pub checks: &'a AclChecks,
     pub received: Instant,
 }
 
@@ -42,12 +43,14 @@ pub(super) fn watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
     shared.watches.lock().add(conn.id, path, kind);
 }
 
-pub(super) fn may(shared: &Shared, ask: &Ask<'_>, list: &[Acl], bits: i32) -> bool {
+pub(super) fn may(shared: &Shared, ask: &Ask<'_>, list: &AclList, bits: i32) -> bool {
     let providers = &shared.config.providers;
     match ask.holder {
-        Holder::Held(identities) => any_of(list, bits, Caller { providers, identities }),
+        Holder::Held(identities) => ask.checks.any_of(list, bits, Caller { providers, identities }),
         Holder::Live if world_allows(list, bits) => true,
-        Holder::Live => any_of(list, bits, Caller { providers, identities: &ask.conn.identities() }),
+        Holder::Live => {
+            ask.checks.any_of(list, bits, Caller { providers, identities: &ask.conn.identities() })
+        }
     }
 }
 

@@ -249,7 +249,7 @@ pub(super) fn refused_read(shared: &Shared, ask: &Ask<'_>, path: &str, code: Cod
 
 /// Ephemerals that went with their session, in the order in which they went; those that a
 /// transaction names and that were gone before are told as failed (`DataTree.deleteNodes`).
-fn ephemerals<'p>(
+pub(super) fn ephemerals<'p>(
     shared: &Shared,
     header: &TxnHeader,
     listed: impl Iterator<Item = &'p str>,
@@ -270,8 +270,8 @@ fn ephemerals<'p>(
     gone.for_each(|path| tell(path, Code::Ok));
 }
 
-/// Are these deletes that a leader made for a session with many ephemerals ([`super::session_end`])? Requests of clients
-/// have numbers from 1.
+/// Whether a leader of an earlier release made these deletes for a closing session with many ephemerals. The xids of
+/// clients begin at 1.
 fn is_portion_of_an_end(header: &TxnHeader, parts: &[SubTxn]) -> bool {
     header.client_id != 0 && header.cxid == 0 && parts.iter().all(|part| deleted(part).is_some())
 }

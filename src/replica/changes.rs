@@ -7,7 +7,7 @@
 //!   goes when that transaction is applied, or some steps later: until then it says what the tree says.
 //! * [`OutstandingChanges::digest`] is the tree's digest after everything admitted.
 //! * A failed multi leaves no trace: its changes are undone in reverse order. No record goes while a multi is open,
-//!   because undoing would bring it back for good.
+//!   because undoing would bring it back for good, nor while a close is open ([`OutstandingChanges::pin`]).
 //! * A place has a number as long as its path has a change, and `order` names only such places:
 //!   nothing is allocated for a path that comes again and again.
 //! * A [`ChangeSlot`] is good until the next change of its own path, whatever happens to others.
@@ -18,12 +18,12 @@
 
 use crate::error::Code;
 use crate::limits::{CHANGES_AT_ONCE, CHANGES_KEPT};
-use crate::tree::{AclList, NodeId, NodeView, Tree, digest};
-use crate::types::{Owner, StatPersisted, Zxid, mutant};
+use crate::tree::{AclList, NodeView, Tree, digest};
+use crate::types::{Owner, StatPersisted, Zxid};
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::hash::BuildHasher;
 
 /// A node as admission sees it.
@@ -108,8 +108,8 @@ pub(super) struct OutstandingChanges {
     order: VecDeque<(Zxid, u32)>,
     /// Entries at the front of `order` whose transactions are applied.
     needless: usize,
-    /// A multi is being admitted.
-    marked: bool,
+    /// No record may be removed, because a multi or a close is being admitted.
+    pinned: bool,
     /// Owner fields other than 0 of the changes, and the numbers of their places.
     owned: BTreeSet<(i64, u32)>,
     /// Sessions whose end is under way.
@@ -123,8 +123,6 @@ pub(super) struct OutstandingChanges {
     digesting: bool,
     /// Changes since they were counted last.
     recorded: usize,
-    /// Paths and changes that ends of sessions have looked at since then.
-    looked: usize,
     /// The list of a multi that is over, for the next one.
     spare: Vec<Undo>,
 }
@@ -323,15 +321,24 @@ impl OutstandingChanges {
         }
     }
 
+    /// Keeps all records until [`OutstandingChanges::unpin`], also those of transactions that are applied meanwhile.
+    pub fn pin(&mut self) {
+        self.pinned = true;
+    }
+
+    pub fn unpin(&mut self) {
+        self.pinned = false;
+    }
+
     /// Begins a multi; it ends with [`OutstandingChanges::keep`].
     pub fn mark(&mut self) -> Mark {
-        self.marked = true;
+        self.pin();
         Mark { digest: self.digest, undo: std::mem::take(&mut self.spare), order: self.order.len() }
     }
 
     /// Ends a multi: what is not undone stays.
     pub fn keep(&mut self, mut mark: Mark) {
-        self.marked = false;
+        self.unpin();
         mark.undo.clear();
         if mark.undo.capacity() <= CHANGES_KEPT {
             self.spare = mark.undo;
@@ -366,9 +373,20 @@ impl OutstandingChanges {
         std::mem::take(&mut self.recorded)
     }
 
-    /// Paths and changes that ends of sessions have looked at since the last call.
-    pub fn take_looked(&mut self) -> usize {
-        std::mem::take(&mut self.looked)
+    /// The number of change records in memory.
+    pub fn records(&self) -> usize {
+        self.order.len()
+    }
+
+    /// How many of the records belong to applied transactions.
+    #[inline]
+    pub fn needless(&self) -> usize {
+        self.needless
+    }
+
+    /// The number of ephemerals that outstanding closes delete without a record.
+    pub fn unrecorded(&self) -> usize {
+        self.going
     }
 
     /// The transaction is applied: the tree itself shows its changes now. How many those were.
@@ -390,7 +408,7 @@ impl OutstandingChanges {
     /// Are records of applied transactions left that [`OutstandingChanges::remove_needless`] would remove?
     #[inline]
     pub fn has_needless(&self) -> bool {
-        self.needless > 0 && !self.marked
+        self.needless > 0 && !self.pinned
     }
 
     /// Removes a portion of the records of applied transactions.
@@ -414,59 +432,35 @@ impl OutstandingChanges {
         }
     }
 
-    /// Has the session more than so many ephemerals with a change under way?
-    pub fn has_more_owned(&self, session: i64, than: usize) -> bool {
-        self.owned.range((session, 0)..=(session, u32::MAX)).nth(than).is_some()
+    /// The paths of the session's ephemerals that have a change record.
+    pub fn owned_by(&self, session: i64) -> impl Iterator<Item = &str> {
+        let numbers = self.owned.range((session, 0)..=(session, u32::MAX));
+        numbers.filter_map(|(_, number)| Some(self.places.get(*number as usize)?.path.as_str()))
     }
 
-    /// A session ends with `zxid`. Appends the paths of its ephemerals in the tree that have no change under way, and
-    /// tells how many of those go below each parent.
-    pub fn end_session(
-        &mut self,
-        zxid: Zxid,
-        tree: &Tree,
-        session: i64,
-        paths: &mut Vec<String>,
-    ) -> BTreeMap<NodeId, i64> {
-        let mut parents = BTreeMap::new();
-        if self.ended.contains(&session) {
-            return parents; // asked for twice
+    /// Whether an outstanding close deletes the ephemerals that the session has in the tree.
+    pub fn has_ended(&self, session: i64) -> bool {
+        self.ended.contains(&session)
+    }
+
+    /// Takes an ephemeral of a closing session out of the digest. Returns false, and does nothing, if the path has a
+    /// change record: the record then says what became of it.
+    pub fn delete_unrecorded(&mut self, path: &str, digest: u32) -> bool {
+        let is_unrecorded = self.change(self.spot(path)).is_none();
+        if is_unrecorded {
+            self.count_digest(path, digest, 0);
         }
-        let before = paths.len();
-        for node in tree.ephemeral_nodes(session) {
-            let path = node.path();
-            if self.change(self.spot(&path)).is_none() {
-                self.count_digest(&path, node.digest(), 0);
-                *parents.entry(node.parent()).or_default() += 1;
-                paths.push(path);
-            }
-        }
-        let znodes = paths.len() - before;
-        if znodes > 0 {
+        is_unrecorded
+    }
+
+    /// Hides the session's ephemerals in the tree until `zxid` is applied. `unrecorded` is their number.
+    pub fn end_session(&mut self, zxid: Zxid, session: i64, unrecorded: usize) {
+        if unrecorded > 0 {
             self.ended.insert(session);
-            self.ends.push_back((zxid, session, znodes));
+            self.ends.push_back((zxid, session, unrecorded));
         }
-        self.going += znodes;
-        self.recorded += znodes;
-        self.looked += znodes;
-        parents
-    }
-
-    /// Corrects a session's list of ephemerals by what is under way.
-    pub fn adjust_ephemerals(&mut self, session: i64, paths: &mut BTreeSet<String>) {
-        self.looked += paths.len();
-        if mutant::on("crowd-ends-at-once") {
-            self.looked += self.by_path.len() + self.going;
-        }
-        if !self.order.is_empty() {
-            // What is deleted under way, or made anew by another session, is not its own any more.
-            paths.retain(|path| self.change(self.spot(path)).is_none_or(|change| change.owner() == session));
-        }
-        for (_, number) in self.owned.range((session, 0)..=(session, u32::MAX)) {
-            if let Some(place) = self.places.get(*number as usize) {
-                paths.insert(place.path.clone());
-            }
-        }
+        self.going += unrecorded;
+        self.recorded += unrecorded;
     }
 }
 

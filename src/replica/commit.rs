@@ -1,19 +1,18 @@
-//! Committed transactions to the tree, and everything that may leave after them.
+//! Applies committed transactions to the tree, and sends the replies that depend on them.
 //!
 //! # Invariants
 //!
-//! * While the store is held for writing, at most [`APPLY_BATCH`] entries are worked off, and in one step no
-//!   more than [`STEP_WORK`] units. While something is left over the node is behind: the tree shows a
-//!   state that was committed, not the last one. Whatever means "everything that is committed" has to wait
-//!   for the tree: answers to syncs of the leader ([`Node::synced`]), snapshots for learners
-//!   ([`Node::stop_at`]), the end of a hand-over ([`Node::finish`]). Reads wait in the same queue.
-//! * The events of a transaction are queued before its reply, and its reply before any answer that
-//!   is computed after it. Where the events take several steps, the reply waits as [`Unanswered`].
-//! * A transaction after which the tree differs from its digest is answered by nobody, nor is
-//!   anything after it.
+//! * One hold of the store's write lock processes at most [`APPLY_BATCH`] entries, and one step stays within its
+//!   [`Budget`]. While entries are left the node is behind ([`Node::is_behind`]). Anything that means "all that is
+//!   committed" then has to wait for the tree: the answer to a sync ([`Node::synced`]), a snapshot for a learner
+//!   ([`Node::stop_at`]) and the end of a hand-over ([`Node::finish`]).
+//! * The notifications of a transaction are queued before its reply, and its reply before any answer that is computed
+//!   later. If the notifications take several steps, the reply waits as [`InProgress::Notify`].
+//! * If the tree differs from a transaction's digest, neither that transaction nor any later one is answered.
 
-use super::applied_state::{LongMulti, LongWork, Taken, Unanswered};
+use super::applied_state::{InProgress, LongRead, LongTxn, Taken, Unanswered};
 use super::audit;
+use super::budget::Budget;
 use super::conn::Phase;
 use super::long_answer::{self, LongAnswer};
 use super::node::Node;
@@ -24,9 +23,11 @@ use super::reply;
 use super::role_state::RoleState;
 use super::shared::Shared;
 use super::store::Store;
+use super::tasks::Task;
 use super::written::{units, written};
+use crate::auth::AclChecks;
 use crate::error::Code;
-use crate::limits::{APPLY_BATCH, BYTES_A_UNIT, STEP_WORK};
+use crate::limits::{APPLY_BATCH, BYTES_A_UNIT};
 use crate::proto::{MultiCursor, OpCode, error_reply};
 use crate::session::EXPIRED;
 use crate::tree::Changes;
@@ -36,138 +37,99 @@ use crate::types::{Now, ServerRole, SessionId, Zxid};
 use std::sync::atomic::Ordering;
 
 impl Node {
-    /// Works off what may leave, at most a step of it. Nothing while an earlier step has left something
-    /// over: that takes its turns between other inputs, not one more with each of them.
-    pub(super) fn advance(&mut self, now: Now) {
-        if !self.applied.behind {
-            self.step(now);
-        }
+    /// Whether [`Task::Commits`] has work. Without a role the pipeline belongs to [`Node::fast_forward`].
+    #[inline]
+    pub(super) fn has_commits_to_apply(&self) -> bool {
+        (self.is_occupied() || self.pipeline.is_ready(self.applied.committed()))
+            && !matches!(self.role, RoleState::Looking)
+            && !self.digest_state.is_lost()
     }
 
-    /// Takes the next step if the last one has left something over.
-    pub fn catch_up(&mut self, now: Now) {
-        if self.applied.behind {
-            self.step(now);
-        }
-    }
-
-    /// Works off all that is left over: for the end of a role that shall leave nobody without an answer.
-    /// Nothing is admitted then, and what was before is bounded by the server's limits of requests.
-    pub fn finish(&mut self, now: Now) {
-        self.applied.stop = None;
-        while self.applied.behind {
-            self.step(now);
-        }
-    }
-
-    /// Is something committed, or answerable, that is not worked off?
-    pub fn is_behind(&self) -> bool {
-        self.applied.behind
-    }
-
-    /// Does the tree show this transaction?
+    /// Whether the tree shows this committed transaction.
     pub fn has_applied(&self, zxid: Zxid) -> bool {
-        !self.applied.behind || self.shared.store().tree.last_zxid() >= zxid
+        !self.is_behind() || self.shared.store().tree.last_zxid() >= zxid
     }
 
-    /// Applies nothing behind this transaction, which is committed, until the stop is taken back.
+    /// Applies nothing after this committed transaction until the stop is lifted with `None`.
     pub fn stop_at(&mut self, zxid: Option<Zxid>) {
         self.applied.stop = zxid;
     }
 
-    /// Where a step that begins now ends.
-    pub(super) fn step_end(&self) -> u64 {
-        self.work + STEP_WORK
-    }
-
-    /// Has nothing more to be answered in the step that ends at `end`?
+    /// Whether nothing more may be applied or answered within `budget`.
     #[inline]
-    pub(super) fn is_step_over(&self, end: u64) -> bool {
-        self.work >= end || self.is_occupied()
+    pub(super) fn is_step_over(&self, budget: Budget) -> bool {
+        self.meter.is_spent(budget) || self.is_occupied()
     }
 
-    /// Is a request begun that must end before anything else is applied or answered here?
+    /// Whether an operation holds the tree and must finish before anything else is applied or answered.
     #[inline]
     pub(super) fn is_occupied(&self) -> bool {
-        self.delivery.is_unfinished() || self.applied.long.is_some()
+        self.applied.has_in_progress()
     }
 
-    fn step(&mut self, now: Now) {
-        let shared = self.shared.clone();
+    /// One step of the work on the tree: first the operation that holds it, then the tasks that wait for it.
+    pub(super) fn apply_step(&mut self, now: Now) {
         let commits = self.applied.committed() > self.applied.last();
         if commits {
-            self.round_begins(&shared);
+            self.round_begins();
         }
-        self.proposer.outstanding.remove_needless();
-        let end = self.work_on(&shared, now);
-        let unfinished = self.is_occupied()
-            || self.proposer.outstanding.has_needless()
-            || matches!(&self.role, RoleState::Learning(learning) if !learning.unfinished.is_empty());
-        self.applied.behind =
-            !self.digest_state.is_lost() && (unfinished || self.pipeline.is_ready(self.applied.committed()));
-        self.answer_syncs(end, now);
-        self.applied.tell(&shared, None);
-        // Connections count there, too: once a round, not once a request.
+        match self.applied.take_in_progress() {
+            None => self.share_tree(now),
+            // Nothing else runs after the last part either: the reply may be long, and the snapshot thread needs a
+            // moment in which the tree is whole.
+            Some(InProgress::Txn(txn)) => self.resume_txn(txn, now),
+            Some(InProgress::Notify(unanswered)) => {
+                self.resume_delivery(unanswered, now);
+                self.share_tree(now);
+            }
+            Some(InProgress::Read(read)) => {
+                self.resume_read(read, now);
+                self.share_tree(now);
+            }
+        }
+        self.answer_syncs(self.budget_of(Task::HeldReads), now);
+        self.applied.tell(&self.shared, None);
+        // Connection threads update this counter too, so it is changed once per step and not once per request.
         match std::mem::take(&mut self.applied.answered) {
             0 => {}
-            answered => _ = shared.outstanding.fetch_sub(answered, Ordering::Relaxed),
+            answered => _ = self.shared.outstanding.fetch_sub(answered, Ordering::Relaxed),
         }
         if commits {
-            self.applied.end_round(&shared);
+            // The first zxid of an epoch can be committed without being a transaction.
+            if !self.has_commits_to_apply() {
+                self.applied.advance_to(self.applied.committed());
+            }
+            self.applied.end_round(&self.shared);
         }
         if self.digest_state.is_lost() {
             self.stop_serving("this server's tree differs from the ensemble's");
         }
     }
 
-    /// Goes on with what was begun, then with the pipeline. Returns where the step ends.
-    fn work_on(&mut self, shared: &Shared, now: Now) -> u64 {
-        match self.applied.take_long() {
-            // The step ends here: the reply may be long, and a snapshot gets its chance to begin.
-            Some(LongWork::Multi(multi)) => {
-                self.apply_portion(shared, multi, now);
-                return self.work;
-            }
-            Some(LongWork::Read { request, op, answer }) => {
-                self.resume_read(shared, request, op, answer, now);
-                // Commits and other reads go first by turns: either may begin the next long read.
-                self.applied.reads_first ^= !self.is_occupied();
-                if self.applied.reads_first {
-                    self.answer_unfinished(shared, now);
-                }
-            }
-            None => {
-                self.resume_delivery(shared, now);
-                self.answer_unfinished(shared, now);
-            }
-        }
-        let end = self.step_end();
-        while self.work_off(shared, end, now) {}
-        end
+    /// Processes the entries of the pipeline that are ready.
+    pub(super) fn apply_commits(&mut self, budget: Budget, now: Now) {
+        let shared = self.shared.clone();
+        while self.apply_batch(&shared, budget, now) {}
     }
 
-    /// Tells the next portion of the last transaction's watchers, and replies behind the last one.
-    fn resume_delivery(&mut self, shared: &Shared, now: Now) {
-        if !self.delivery.is_unfinished() {
-            return;
-        }
+    /// Queues the next notifications of the last transaction, and its reply after the last of them.
+    fn resume_delivery(&mut self, unanswered: Unanswered, now: Now) {
+        let shared = self.shared.clone();
         let mut store = shared.store.write();
-        self.work += self.delivery.resume(shared, &mut self.dirty_conns);
-        if let Some(unanswered) = self.applied.unanswered.take_if(|_| !self.delivery.is_unfinished()) {
-            self.answer(shared, &mut store, *unanswered, self.work, now);
-        }
+        self.meter.charge(self.delivery.resume(&shared, &mut self.dirty_conns));
+        self.answer_after_events(&shared, &mut store, unanswered, Budget::NONE, now);
     }
 
-    fn round_begins(&mut self, shared: &Shared) {
+    fn round_begins(&mut self) {
         let waiting_writes = self.pipeline.transactions();
         let held = if let RoleState::Learning(learning) = &self.role { learning.waiting() } else { 0 };
         let waiting_reads = held.max(self.pipeline.len() - waiting_writes);
         self.applied.round =
             Round { role: self.server_role(), waiting_writes, waiting_reads, ..Round::default() };
-        shared.note(&Event::Begins(Work::Round));
+        self.note(&Event::Begins(Work::Round));
     }
 
-    /// As whom transactions are applied: an observer counts as a follower.
+    /// The role that metrics report for applied transactions. An observer counts as a follower.
     fn server_role(&self) -> ServerRole {
         match self.role {
             RoleState::Leading(_) => ServerRole::Leader,
@@ -176,25 +138,25 @@ impl Node {
         }
     }
 
-    /// One hold of the store; false when nothing more may leave, or the step is over.
-    fn work_off(&mut self, shared: &Shared, end: u64, now: Now) -> bool {
+    /// Processes entries under one hold of the store. Returns false when none is ready or the step is over.
+    fn apply_batch(&mut self, shared: &Shared, budget: Budget, now: Now) -> bool {
         let mut store = shared.store.write();
         self.applied.has_watchers = None;
         for _ in 0..APPLY_BATCH {
-            if self.digest_state.is_lost() || self.is_step_over(end) {
+            if self.digest_state.is_lost() || self.is_step_over(budget) {
                 return false;
             }
             if let Some(session) = self.reads_before_next() {
-                self.answer_ready(shared, &store, session, end, now);
+                self.answer_ready(shared, &store, session, budget, now);
                 continue;
             }
             if let Some(work) = self.pipeline.first_read().and_then(|read| read.set_watches(shared, &store)) {
-                self.work += work;
+                self.meter.charge(work);
                 continue;
             }
             match self.pipeline.pop_ready(self.applied.limit()) {
                 None => return false,
-                Some(Entry::Txn(pending)) => self.apply(shared, &mut store, pending, end, now),
+                Some(Entry::Txn(pending)) => self.apply(shared, &mut store, pending, budget, now),
                 Some(Entry::Read(request)) => self.read(shared, &store, request, now),
                 Some(Entry::Refused(request, code)) => self.refuse(&store, &request, code, now),
             }
@@ -202,7 +164,7 @@ impl Node {
         true
     }
 
-    fn apply(&mut self, shared: &Shared, store: &mut Store, mut pending: Pending, end: u64, now: Now) {
+    fn apply(&mut self, shared: &Shared, store: &mut Store, mut pending: Pending, budget: Budget, now: Now) {
         let header = pending.record.header;
         let queued = matches!(pending.source, Source::Queued).then_some(SessionId(header.client_id));
         let queue = queued.and_then(|session| self.dequeue(shared, store, session, &mut pending, now));
@@ -210,16 +172,16 @@ impl Node {
             return self.pipeline.put_back(pending);
         }
         let taken = Taken { pending, queued, queue };
-        if self.is_long_multi(&taken.pending) {
-            self.applied.keep(LongWork::Multi(LongMulti::new(taken)));
+        if self.is_long_txn(store, &taken.pending) {
+            self.applied.keep(InProgress::Txn(LongTxn::new(taken)));
         } else {
-            self.apply_whole(shared, store, taken, end, now);
+            self.apply_whole(shared, store, taken, budget, now);
         }
     }
 
-    /// Where changes are collected, if anybody wants to know of them.
+    /// A list for the changes of a transaction. It discards them unless watches or the audit need them.
     pub(super) fn changes<'t>(&mut self, shared: &Shared) -> Changes<'t> {
-        // Whoever begins to watch holds the store for reading: nobody but this thread does meanwhile.
+        // Adding a watch needs the store, so no other thread can add one while this thread holds it for writing.
         let has_watchers = *self
             .applied
             .has_watchers
@@ -228,19 +190,19 @@ impl Node {
     }
 
     #[inline]
-    fn apply_whole(&mut self, shared: &Shared, store: &mut Store, taken: Taken, end: u64, now: Now) {
+    fn apply_whole(&mut self, shared: &Shared, store: &mut Store, taken: Taken, budget: Budget, now: Now) {
         let (pending, record) = (&taken.pending, &taken.pending.record);
         let mut changes = self.changes(shared);
         let acl_before = if shared.audited() { audit::acl_of(&store.tree, &record.txn) } else { None };
         let before = store.tree.node_count();
         let applied = store.tree.apply(&record.header, &record.txn, &mut changes);
-        self.work += units(&record.txn, before.saturating_sub(store.tree.node_count()));
+        self.meter.charge(units(&record.txn, before.saturating_sub(store.tree.node_count())));
         let remembered = self.proposer.outstanding.applied(record.header.zxid);
         if !self.verify_digest(store, record) {
             drop(changes);
             return self.forget_source(taken.pending.source);
         }
-        self.work += self.delivery.begin(shared, &changes.all, &mut self.dirty_conns);
+        self.meter.charge(self.delivery.begin(shared, &changes.all, &mut self.dirty_conns));
         if shared.audited() {
             if let Txn::Multi(parts) = &record.txn {
                 audit::parts_applied(
@@ -258,30 +220,37 @@ impl Node {
         if applied.code == Code::Ok {
             written(shared, &record.txn);
         }
-        self.answer_behind_events(shared, store, Unanswered { taken, applied, remembered }, end, now);
+        self.answer_after_events(shared, store, Unanswered { taken, applied, remembered }, budget, now);
     }
 
     #[inline]
-    pub(super) fn answer_behind_events(
+    pub(super) fn answer_after_events(
         &mut self,
         shared: &Shared,
         store: &mut Store,
         unanswered: Unanswered,
-        end: u64,
+        budget: Budget,
         now: Now,
     ) {
         if self.delivery.is_unfinished() {
             // A snapshot may begin before the reply.
             store.note_session(&unanswered.taken.pending.record);
-            self.applied.unanswered = Some(Box::new(unanswered));
+            self.applied.keep(InProgress::Notify(unanswered));
         } else {
-            self.answer(shared, store, unanswered, end, now);
+            self.answer(shared, store, unanswered, budget, now);
         }
     }
 
-    /// What follows the events of a transaction: its effects on sessions, its reply, and the reads that waited for it.
+    /// Completes a transaction after its notifications: its effects on sessions, its reply, and the reads that waited.
     #[inline]
-    fn answer(&mut self, shared: &Shared, store: &mut Store, unanswered: Unanswered, end: u64, now: Now) {
+    fn answer(
+        &mut self,
+        shared: &Shared,
+        store: &mut Store,
+        unanswered: Unanswered,
+        budget: Budget,
+        now: Now,
+    ) {
         let Unanswered { taken: Taken { mut pending, queued, mut queue }, applied, remembered } = unanswered;
         let (header, role, own) = (pending.record.header, self.server_role(), pending.origin().is_some());
         if role == ServerRole::Standalone {
@@ -290,7 +259,8 @@ impl Node {
         pending.stages.committed = now.mono;
         pending.stages.applied = now.mono;
         let stages = StageTimes { replied: now.mono, ..pending.stages };
-        let is_long = self.is_long_multi(&pending);
+        let is_long = pending.parts() > shared.config.parts_at_once;
+        self.applied.advance_to(header.zxid);
         self.session_effects(store, &pending);
         reply::reply(shared, store, &pending, &applied, now);
         match pending.source {
@@ -304,7 +274,7 @@ impl Node {
         }
         let reads = self.applied.round.reads;
         if let Some(session) = queued {
-            self.answer_ready(shared, store, session, end, now);
+            self.answer_ready(shared, store, session, budget, now);
         }
         if let Some(queue) = &mut queue {
             queue.reads_after = self.applied.round.reads - reads;
@@ -313,7 +283,7 @@ impl Node {
         self.applied.round.writes += 1;
         let (reconfigures, age_ms) = (header.kind == kind::RECONFIG, now.wall_ms.saturating_sub(header.time));
         if is_long {
-            // A part has several allocations.
+            // Freeing is slow, because each part has several allocations.
             shared.discard(8 * applied.parts.len(), (applied, pending.record.txn));
         } else {
             store.tree.take_back(applied);
@@ -323,7 +293,7 @@ impl Node {
         self.applied.tell(shared, Some(Applied { role, own, reconfigures, age_ms, stages, changes, queue }));
     }
 
-    /// Whoever waits here for a transaction gets no reply.
+    /// Gives up the request that waits for a transaction. Its client gets no reply.
     pub(super) fn forget_source(&mut self, source: Source) {
         match source {
             Source::Client(origin) => self.finish_flight(&origin.conn),
@@ -335,6 +305,7 @@ impl Node {
     fn session_effects(&mut self, store: &mut Store, pending: &Pending) {
         let id = pending.record.header.client_id;
         match pending.record.txn {
+            // Leaders of earlier releases log this before they delete many ephemerals in several transactions.
             Txn::CreateSession { timeout: EXPIRED } if store.sessions.contains_key(&id) => {
                 store.sessions.insert(id, EXPIRED);
                 // Its client must not see its own ephemerals go.
@@ -369,13 +340,13 @@ impl Node {
         }
     }
 
-    /// Answers what needs no transaction; the store shows what was committed before it.
+    /// Answers a request that needs no transaction. The store shows everything that was committed before it.
     pub(super) fn read(&mut self, shared: &Shared, store: &Store, mut request: Request, now: Now) {
         assert!(!self.is_occupied(), "a read would overtake an event, or see a part of a multi");
         self.applied.round.reads += 1;
         self.applied.has_watchers = None; // it may begin to watch
         while let Some(work) = request.set_watches(shared, store) {
-            self.work += work;
+            self.meter.charge(work);
         }
         let queued = request.conn.outgoing_len();
         if let Some(op) = request.op
@@ -383,16 +354,18 @@ impl Node {
         {
             if op == OpCode::CloseSession {
                 self.close_local(store, &request, now);
-            } else if long_answer::is_long(shared, store, &request.ask(op)) {
-                let answer = LongAnswer::default();
-                self.applied.keep(LongWork::Read { request, op, answer });
-                self.applied.behind = true;
-                return;
             } else {
-                read::answer(shared, store, &request.ask(op), now.mono);
+                let checks = AclChecks::default();
+                let ask = request.ask(op, &checks);
+                if long_answer::is_long(shared, store, &ask) {
+                    let read = LongRead { request, op, answer: LongAnswer::default(), checks };
+                    return self.applied.keep(InProgress::Read(read));
+                }
+                read::answer(shared, store, &ask, now.mono);
+                self.meter.charge(checks.take_cost());
             }
         }
-        self.work += 1 + (request.conn.outgoing_len().saturating_sub(queued) / BYTES_A_UNIT) as u64;
+        self.meter.charge(1 + (request.conn.outgoing_len().saturating_sub(queued) / BYTES_A_UNIT) as u64);
         self.finish_flight(&request.conn);
     }
 

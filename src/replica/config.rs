@@ -8,7 +8,7 @@ use super::subtree_limits::SubtreeLimits;
 use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
 use crate::config::Settings;
-use crate::limits::{EPHEMERALS_AT_ONCE, EVENTS_AT_ONCE, PARTS_AT_ONCE};
+use crate::limits::{EVENTS_AT_ONCE, PARTS_AT_ONCE};
 use crate::proto::ErrorCodes;
 use crate::tree::TreeConfig;
 use crate::types::{ServerId, Zxid, mutant};
@@ -58,11 +58,9 @@ pub struct ReplicaConfig {
     pub container_spacing: Duration,
     /// `znode.container.maxNeverUsedIntervalMs`, 0 is never.
     pub container_never_used_ms: i64,
-    /// Ephemerals of a session that one transaction takes away at most.
-    pub ephemerals_at_once: usize,
     /// Notifications that one step queues for one transaction.
     pub events_at_once: usize,
-    /// Parts of a multi that one step admits or applies.
+    /// Parts of a multi, or ephemerals of a closing session, that one step admits or applies.
     pub parts_at_once: usize,
     /// `leader.ackLoggingFrequency`: every how many proposals an acknowledgement is measured; `None` is never.
     pub ack_every: Option<u32>,
@@ -126,7 +124,6 @@ impl ReplicaConfig {
                 .tree
                 .container_max_never_used_interval_ms
                 .map_or(0, |ms| i64::try_from(ms).unwrap_or(i64::MAX)),
-            ephemerals_at_once: EPHEMERALS_AT_ONCE,
             events_at_once: EVENTS_AT_ONCE,
             parts_at_once: PARTS_AT_ONCE,
             ack_every: s.metrics.ack_logging_frequency,

@@ -1,14 +1,14 @@
-//! What happens by itself: silent sessions end, empty containers and old TTL nodes go.
+//! Expiry: closes silent sessions, and deletes empty containers and old TTL nodes.
 //!
 //! # Invariants
 //!
-//! * Expiry is a transaction like any other; nothing of the ensemble disappears on its own. A learner
-//!   keeps the time of its local sessions alone.
-//! * A step looks at a bounded number of sessions and znodes and proposes a bounded number of transactions;
-//!   what is left is due at once.
-//! * At most [`CLOSES_UNDER_WAY`] sessions end by the server's own will at a time.
-//! * Deletes of one scan are spread out and few are under way, so that a large one does not crowd out clients.
+//! * Expiry is a transaction like any other, proposed by the leader. A learner only expires its local sessions.
+//! * A step examines a bounded number of sessions and znodes, and proposes a bounded number of transactions.
+//! * Only a bounded number of these closes and deletes is in flight ([`super::reaper`]), so that a client's write
+//!   never waits for a whole crowd of them.
 
+use super::budget::Budget;
+use super::input::StorageState;
 use super::node::Node;
 use super::observe::{Event, SessionEvent};
 use super::pipeline::Source;
@@ -19,31 +19,42 @@ use crate::txn::kind;
 use crate::types::{Instant, Now, SessionId, mutant};
 
 impl Node {
-    /// When something may have to end by itself.
-    pub(super) fn next_expiry(&self) -> Instant {
+    /// When sessions have to be checked or closed next.
+    pub(super) fn next_session_expiry(&self) -> Instant {
         let sessions = self.shared.sessions.lock();
-        let silent = match (self.reaper.silent.is_empty(), self.reaper.may_close()) {
+        match (self.reaper.silent.is_empty(), self.reaper.may_close()) {
             (true, _) => sessions.next_look(),
             (false, true) => Instant::default(),
             // The next commit makes room.
             (false, false) => sessions.next_tick(),
-        };
-        let reaping = self.reaper.next(self.applied.last()).filter(|_| self.decides());
-        reaping.map_or(silent, |at| at.min(silent))
+        }
     }
 
-    fn decides(&self) -> bool {
-        matches!(self.role, RoleState::Alone | RoleState::Leading(_))
+    /// When containers and TTL nodes have to be scanned or deleted next.
+    pub(super) fn next_node_expiry(&self) -> Option<Instant> {
+        self.reaper.next(self.applied.last()).filter(|_| self.decides())
     }
 
-    /// Finds sessions whose time is over, of those that this server keeps the time of, and ends some.
-    pub(super) fn expire_sessions(&mut self, now: Now) {
+    /// Shows the session tracker that the server is running while no session may end. The tracker takes a long time
+    /// without a check for a pause of the server, and would restart every timeout.
+    pub(super) fn keep_session_clock(&mut self, now: Now) {
+        let mut sessions = self.shared.sessions.lock();
+        if sessions.next_look() <= now.mono {
+            sessions.expire(now.mono, 0);
+        }
+    }
+
+    /// Finds expired sessions, and proposes to close some of them.
+    pub(super) fn expire_sessions(&mut self, budget: Budget, now: Now) {
+        if self.storage == StorageState::Failed || matches!(self.role, RoleState::Looking) {
+            return;
+        }
         let gone = {
             let mut sessions = self.shared.sessions.lock();
             if sessions.next_look() > now.mono {
                 Vec::new()
             } else {
-                // Looked at in any case: a tracker that is not asked takes that for a pause of the server.
+                // The tracker is called even if closes are waiting: see `keep_session_clock`.
                 let limit = if self.reaper.silent.is_empty() { SESSIONS_AT_ONCE } else { 0 };
                 sessions.expire(now.mono, limit)
             }
@@ -52,7 +63,7 @@ impl Node {
         if let Some(silence) = unused {
             self.shared.discard(silence.sessions(), silence);
         }
-        self.work += gone.len() as u64;
+        self.meter.charge(gone.len() as u64);
         for id in gone {
             let conn = self.sessions.conns.get(&id).map(|conn| &**conn);
             self.shared.note(&Event::Session { id, what: SessionEvent::Expired, conn });
@@ -60,13 +71,14 @@ impl Node {
                 self.reaper.end([id]);
             }
         }
-        self.close_silent(now);
+        self.close_silent(budget, now);
     }
 
-    /// Proposes the end of sessions that are over, as many as may be under way.
-    pub(super) fn close_silent(&mut self, now: Now) {
-        let end = if mutant::on("crowd-ends-at-once") { u64::MAX } else { self.step_end() };
-        while self.work < end
+    /// Proposes to close expired sessions, as many as may be in flight.
+    fn close_silent(&mut self, budget: Budget, now: Now) {
+        let budget = if mutant::on("crowd-ends-at-once") { Budget::UNLIMITED } else { budget };
+        while !self.meter.is_spent(budget)
+            && !self.admission.is_open()
             && self.reaper.may_close()
             && let Some(id) = self.reaper.silent.pop_front()
         {
@@ -74,8 +86,11 @@ impl Node {
         }
     }
 
-    /// Finds and deletes what containers and TTLs leave behind.
-    pub(super) fn reap(&mut self, now: Now) {
+    /// Finds and deletes empty containers and expired TTL nodes.
+    pub(super) fn expire_nodes(&mut self, now: Now) {
+        if self.storage == StorageState::Failed || !self.decides() {
+            return;
+        }
         self.scan(now);
         for _ in 0..REAPED_AT_ONCE {
             if now.mono < self.reaper.next_delete || !self.reaper.may_delete(self.applied.last()) {
@@ -87,7 +102,7 @@ impl Node {
         }
     }
 
-    /// One step of the scan for them. It stands still while much waits to be deleted.
+    /// Takes one step of the scan. The scan pauses while many nodes wait to be deleted.
     fn scan(&mut self, now: Now) {
         let config = &self.shared.config;
         let reaper = &mut self.reaper;

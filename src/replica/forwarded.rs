@@ -9,7 +9,7 @@
 //! * Only the leader ends sessions for silence, by its own monotonic clock. What a learner forwarded for
 //!   a session before it heard of its end is refused, although unknown sessions may be local ones.
 
-use super::admission_queue::{Admitting, Deferred};
+use super::admission_queue::{Deferred, PendingMulti};
 use super::admit::{Admitted, Standing};
 use super::leader_sessions::Owner;
 use super::node::Node;
@@ -34,7 +34,7 @@ impl Node {
 
     /// A learner's client asks. Ignored when this node does not lead (any more).
     pub fn forwarded(&mut self, link: LinkId, request: Forwarded, auth: Vec<Id>, now: Now) {
-        if self.admission.is_empty() {
+        if self.may_admit_at_once() {
             self.admit_forwarded(link, request, auth, now);
         } else {
             self.defer(Deferred::Forwarded { link, request, auth }, now);
@@ -66,7 +66,7 @@ impl Node {
                 match made {
                     Some(Admitted::Txn(record)) => self.propose(record, Source::Elsewhere, None, now),
                     Some(Admitted::Open(multi)) => {
-                        self.keep_open(Admitting {
+                        self.keep_multi_open(PendingMulti {
                             multi,
                             session,
                             xid: cxid,
@@ -139,7 +139,7 @@ impl Node {
     /// A learner's client comes back to its session: does it live? Then it is that learner's, and
     /// a connection that held it here ends (`Leader.revalidateSession`). [`Node::take_revalidations`] has the answer.
     pub fn revalidate(&mut self, link: LinkId, touch: Touch, now: Now) {
-        if self.admission.is_empty() {
+        if self.may_admit_at_once() {
             self.revalidate_in_turn(link, touch, now);
         } else {
             self.defer(Deferred::Revalidation { link, touch }, now);

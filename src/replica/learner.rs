@@ -9,6 +9,7 @@
 //! * A session is handed to a connection only by the leader's word.
 
 use super::ask::is_closing;
+use super::budget::Budget;
 use super::input::StorageState;
 use super::node::Node;
 use super::observe::{Event, SessionQueue};
@@ -17,9 +18,9 @@ use super::role_state::RoleState;
 use super::session_queues::{ToLeader, Waiting};
 use super::shared::Shared;
 use super::store::Store;
+use super::tasks::Task;
 use crate::error::Code;
 use crate::jute::Writer;
-use crate::limits::STEP_WORK;
 use crate::peer::{Forwarded, Revalidation, Touch};
 use crate::proto::{MultiCursor, OpCode, Request as Decoded};
 use crate::txn;
@@ -64,7 +65,6 @@ impl Node {
         if occupied || sets_watches {
             learning.push(session, entry);
             learning.unfinished.push_back(session);
-            self.applied.behind = true;
             return;
         }
         let shared = self.shared.clone();
@@ -170,7 +170,7 @@ impl Node {
                 // The leader had this sync before the write: the commit is its answer, too.
                 other => self.answer_waiting(shared, store, other, now),
             }
-            if self.applied.long.is_some() {
+            if self.is_occupied() {
                 pending.source = Source::Queued;
                 break;
             }
@@ -178,27 +178,26 @@ impl Node {
         None
     }
 
-    /// Answers what the session waits for no longer, until the work reaches `end`; then the node is behind.
+    /// Answers the session's requests that are ready. What does not fit the budget is left for [`Task::HeldReads`].
     pub(super) fn answer_ready(
         &mut self,
         shared: &Shared,
         store: &Store,
         session: SessionId,
-        end: u64,
+        budget: Budget,
         now: Now,
     ) {
-        let end = if mutant::on("held-reads-at-once") { u64::MAX } else { end };
-        while let is_over = self.is_step_over(end)
+        let budget = if mutant::on("held-reads-at-once") { Budget::UNLIMITED } else { budget };
+        while let is_over = self.is_step_over(budget)
             && let RoleState::Learning(learning) = &mut self.role
             && learning.is_ready(session)
         {
             if is_over {
-                self.applied.behind = true;
                 return learning.unfinished.push_back(session);
             }
             if let Some(work) = learning.first_read(session).and_then(|read| read.set_watches(shared, store))
             {
-                self.work += work;
+                self.meter.charge(work);
                 continue;
             }
             let Some(entry) = learning.pop(session) else { return };
@@ -206,14 +205,21 @@ impl Node {
         }
     }
 
-    /// Goes on with what earlier steps left. It has a budget of its own: a client that reads without a pause stops no commit.
-    pub(super) fn answer_unfinished(&mut self, shared: &Shared, now: Now) {
-        let end = self.work + STEP_WORK / 2;
-        while !self.is_step_over(end)
+    /// Whether [`Task::HeldReads`] has work.
+    #[inline]
+    pub(super) fn has_held_reads(&self) -> bool {
+        matches!(&self.role, RoleState::Learning(learning) if !learning.unfinished.is_empty())
+    }
+
+    /// Answers the requests that earlier steps left.
+    #[inline]
+    pub(super) fn answer_held_reads(&mut self, budget: Budget, now: Now) {
+        while !self.is_step_over(budget)
             && let RoleState::Learning(learning) = &mut self.role
             && let Some(session) = learning.unfinished.pop_front()
         {
-            self.answer_ready(shared, &shared.store(), session, end, now);
+            let shared = self.shared.clone();
+            self.answer_ready(&shared, &shared.store(), session, budget, now);
         }
     }
 
@@ -241,22 +247,22 @@ impl Node {
     pub fn synced(&mut self, now: Now) {
         if let RoleState::Learning(learning) = &mut self.role {
             learning.sync_waits(self.applied.committed());
-            self.answer_syncs(self.step_end(), now);
+            self.answer_syncs(self.budget_of(Task::HeldReads), now);
         }
     }
 
     /// Answers the syncs for which the tree has come far enough.
-    pub(super) fn answer_syncs(&mut self, end: u64, now: Now) {
+    pub(super) fn answer_syncs(&mut self, budget: Budget, now: Now) {
         while let RoleState::Learning(learning) = &mut self.role
             && let Some(zxid) = learning.next_sync()
         {
             let shared = self.shared.clone();
             let store = shared.store();
-            if self.applied.behind && self.pipeline.is_ready(zxid) {
+            if self.pipeline.is_ready(zxid) {
                 return;
             }
             if let Some(session) = learning.sync_answered() {
-                self.answer_ready(&shared, &store, session, end, now);
+                self.answer_ready(&shared, &store, session, budget, now);
             }
         }
     }

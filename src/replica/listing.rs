@@ -13,6 +13,7 @@ use super::conn::{Conn, Phase};
 use super::login::is_proven;
 use super::shared::Shared;
 use super::store::Store;
+use crate::auth::AclChecks;
 use crate::jute::records::write_stat;
 use crate::jute::{Reader, Writer};
 use crate::limits::{CHILDREN_COPIED, PIECES_AT_ONCE};
@@ -37,7 +38,9 @@ pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
     let Ok(Request::GetChildren { path, .. }) = Request::decode(op, &mut Reader::new(record)) else {
         return true;
     };
-    let ask = Ask { conn, xid: header.xid, op, record, holder: Holder::Live, received: Instant::default() };
+    let checks = &AclChecks::default();
+    let ask =
+        Ask { conn, xid: header.xid, op, record, holder: Holder::Live, checks, received: Instant::default() };
     let store = shared.store();
     let Some(node) = readable(shared, &store, &ask, &path) else {
         conn.forget_names(); // of a parent that has become small

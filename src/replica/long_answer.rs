@@ -15,7 +15,7 @@ use super::shared::Shared;
 use super::store::Store;
 use crate::error::Code;
 use crate::jute::Writer;
-use crate::limits::{BYTES_A_UNIT, OUTGOING_HARD, READS_A_PART};
+use crate::limits::{ACL_ENTRIES_A_UNIT, BYTES_A_UNIT, OUTGOING_HARD, READS_A_PART};
 use crate::proto::{MULTI_END, MultiCursor, OpCode, Request, write_multi_end, write_multi_header};
 use crate::tree::NodeId;
 use crate::types::Zxid;
@@ -30,10 +30,19 @@ fn piece_size(shared: &Shared) -> usize {
 #[inline]
 pub(super) fn is_long(shared: &Shared, store: &Store, ask: &Ask<'_>) -> bool {
     match ask.op {
-        OpCode::GetEphemerals => store.tree.ephemerals_of(ask.conn.session_id().0) > piece_size(shared),
+        OpCode::GetEphemerals => has_long_ephemerals(store, ask.conn.session_id().0, piece_size(shared)),
         OpCode::MultiRead => has_long_parts(store, ask.record, piece_size(shared)),
         _ => false,
     }
+}
+
+fn has_long_ephemerals(store: &Store, session: i64, most: usize) -> bool {
+    let mut size = 0;
+    store.tree.ephemerals_of(session) > most
+        || store.tree.ephemerals(session).any(|path| {
+            size += 1 + path.len() / BYTES_A_UNIT;
+            size > most
+        })
 }
 
 fn has_long_parts(store: &Store, record: &[u8], most: usize) -> bool {
@@ -43,9 +52,10 @@ fn has_long_parts(store: &Store, record: &[u8], most: usize) -> bool {
     {
         let node = part.request.path().and_then(|path| store.tree.get(path));
         size += 1 + node.map_or(0, |node| match part.op {
-            OpCode::GetChildren => node.child_count(),
+            OpCode::GetChildren => node.child_count() + node.list_bytes() / BYTES_A_UNIT,
             _ => node.data_len() / BYTES_A_UNIT,
         });
+        size += node.map_or(0, |node| READS_A_PART * (node.acl().len() / ACL_ENTRIES_A_UNIT));
     }
     size > most
 }
@@ -164,7 +174,9 @@ impl LongAnswer {
             if self.child.is_none() && self.len + out.len() - start > OUTGOING_HARD {
                 return Err(Code::MarshallingError);
             }
+            let checked = ask.checks.cost();
             size += self.write_part(shared, store, &Ask { op: part.op, ..*ask }, path, most - size, out);
+            size += READS_A_PART * (ask.checks.cost() - checked) as usize;
             if self.child.is_none() {
                 self.part = next;
             }
@@ -204,10 +216,18 @@ impl LongAnswer {
             Writer::new(out).length(node.child_count());
             0
         });
-        let names = most.min(node.child_count() - first);
-        node.children_from(first).take(names).for_each(|child| Writer::new(out).string(Some(child.name())));
+        let mut names = 0;
+        let mut size = 0;
+        for child in node.children_from(first) {
+            if size >= most {
+                break;
+            }
+            Writer::new(out).string(Some(child.name()));
+            names += 1;
+            size += 1 + child.name().len() / BYTES_A_UNIT;
+        }
         store.tree.note_visited(names);
         self.child = Some(first + names).filter(|next| *next < node.child_count());
-        1 + names
+        1 + size
     }
 }

@@ -6,11 +6,12 @@
 //! * `committed` only grows within a role: on a standalone server by a [`Durable`] of its own, in
 //!   an ensemble by the word of whoever counts the proofs of a quorum.
 //! * What a request may do depends on the node's [`RoleState`] alone, never on what it was before.
-//! * No input makes it work longer than a step ([`STEP_WORK`]): what is left over makes
-//!   [`Node::poll_timeout`] due at once, and [`Node::handle_timeout`] takes the next portion.
+//! * No input causes more than a bounded step of work. What is left over makes [`Node::poll_timeout`] due at once, and
+//!   [`Node::handle_timeout`] continues it: see [`super::scheduler`].
 
 use super::admission_queue::{AdmissionQueue, Deferred};
 use super::applied_state::AppliedState;
+use super::budget::WorkMeter;
 use super::config::ReplicaConfig;
 use super::conn::{Conn, Phase};
 use super::digest_state::DigestState;
@@ -23,13 +24,13 @@ use super::role_state::RoleState;
 use super::sessions::Sessions;
 use super::shared::Shared;
 use super::store::Store;
+use super::tasks::Rotation;
 use super::watches::Delivery;
 use crate::auth::Identities;
 use crate::disk::Durable;
-use crate::limits::{STEP_WORK, WATCHES_SWEPT_AT_ONCE};
 use crate::session::{IdSource, Tracker};
 use crate::tree::Tree;
-use crate::types::{Instant, Now, ServerId, SessionId, Zxid, mutant};
+use crate::types::{Now, ServerId, SessionId, Zxid, mutant};
 use crate::zab::Proposal;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -51,9 +52,9 @@ pub struct Node {
     pub(super) digest_state: DigestState,
     pub(super) nobody: Identities,
     /// Closed connections may have left watches in the table.
-    pub(super) sweeps: bool,
-    /// Units of work done so far.
-    pub(super) work: u64,
+    pub(super) has_unswept_watches: bool,
+    pub(super) rotation: Rotation,
+    pub(super) meter: WorkMeter,
 }
 
 impl std::fmt::Debug for Node {
@@ -116,8 +117,9 @@ impl Node {
             delivery: Delivery::default(),
             digest_state: DigestState::default(),
             nobody: Arc::from([]),
-            sweeps: false,
-            work: 0,
+            has_unswept_watches: false,
+            rotation: Rotation::default(),
+            meter: WorkMeter::default(),
         }
     }
 
@@ -134,7 +136,7 @@ impl Node {
     /// Takes one input. Afterwards the I/O layer drains [`Node::take_appends`] and [`Node::take_dirty_conns`],
     /// and on a learner [`Node::take_to_leader`].
     pub fn handle(&mut self, input: Input, now: Now) {
-        if self.admission.is_empty() {
+        if self.may_admit_at_once() {
             self.handle_in_turn(input, now);
         } else {
             self.defer(Deferred::Client(input), now);
@@ -180,8 +182,7 @@ impl Node {
     /// commits by [`Node::handle_committed`] alone.
     pub fn handle_durable(&mut self, upto: &Durable<Zxid>, now: Now) {
         if matches!(self.role, RoleState::Alone) {
-            self.applied.commit(*upto.get());
-            self.advance(now);
+            self.change_and_apply(now, |node| node.applied.commit(*upto.get()));
         }
     }
 
@@ -211,8 +212,7 @@ impl Node {
     /// Ignored outside of a role that commits.
     pub fn handle_committed(&mut self, upto: Zxid, now: Now) {
         if matches!(self.role, RoleState::Leading(_) | RoleState::Learning(_)) {
-            self.applied.commit(upto);
-            self.advance(now);
+            self.change_and_apply(now, |node| node.applied.commit(upto));
         }
     }
 
@@ -249,7 +249,7 @@ impl Node {
     pub(super) fn forget_watches(&mut self, conn: &Conn) {
         let mut watches = self.shared.watches.lock();
         watches.remove_connection(conn.id);
-        self.sweeps = watches.is_unswept();
+        self.has_unswept_watches = watches.is_unswept();
     }
 
     pub(super) fn drop_conn(&mut self, conn: &Arc<Conn>, why: &'static str) {
@@ -270,45 +270,20 @@ impl Node {
         into.append(&mut self.dirty_conns);
     }
 
-    /// Goes on with what is committed and not yet applied, and with an open multi. Without one: session expiry,
-    /// containers, TTLs, whatever the node's role makes it responsible for, and inputs that had to wait. All of it in portions.
-    pub fn handle_timeout(&mut self, now: Now) {
-        self.catch_up(now);
-        if self.sweeps {
-            self.sweeps = self.shared.watches.lock().sweep(WATCHES_SWEPT_AT_ONCE);
-        }
-        if self.admission.admitting.is_some() {
-            return self.continue_admission(now);
-        }
-        self.expire(now);
-        self.handle_deferred(self.work + STEP_WORK / 2, now);
+    /// Whether this node turns requests into transactions: it is standalone or leads.
+    pub(super) fn decides(&self) -> bool {
+        matches!(self.role, RoleState::Alone | RoleState::Leading(_))
     }
 
-    fn expire(&mut self, now: Now) {
-        if self.storage == StorageState::Failed || matches!(self.role, RoleState::Looking) {
-            return;
-        }
-        self.expire_sessions(now);
-        if matches!(self.role, RoleState::Alone | RoleState::Leading(_)) {
-            self.continue_ends(now);
-            self.reap(now);
-        }
-    }
-
-    /// When to call [`Node::handle_timeout`] at the latest.
-    pub fn poll_timeout(&self) -> Instant {
-        match &self.role {
-            RoleState::Looking => Instant(u64::MAX),
-            _ if self.applied.behind || self.sweeps || self.is_admitting() => Instant::default(),
-            _ if self.sessions.ends.is_due(self.applied.last()) => Instant::default(),
-            _ => self.next_expiry(),
-        }
+    /// The number of change records that admission holds in memory.
+    pub fn outstanding_changes(&self) -> usize {
+        self.proposer.outstanding.records()
     }
 
     /// Units of work done since its start: znodes changed, connections told, parts of long answers.
     /// Equal inputs, equal numbers.
     pub fn work_done(&self) -> u64 {
-        self.work
+        self.meter.done()
     }
 
     /// Transactions that are admitted and not yet applied.
@@ -319,9 +294,7 @@ impl Node {
     /// Requests and transactions of its own that it has and has not worked off.
     pub fn in_process(&self) -> usize {
         let waiting = if let RoleState::Learning(learning) = &self.role { learning.waiting() } else { 0 };
-        let removes = self.applied.behind && self.proposer.outstanding.has_needless();
-        let begun = usize::from(self.applied.unanswered.is_some() || self.applied.long.is_some() || removes);
-        self.admission.len() + self.pipeline.len() + waiting + begun
+        self.admission.len() + self.pipeline.len() + waiting + usize::from(self.is_occupied())
     }
 
     /// A request is dropped in front of the node, and with it its connection: whoever

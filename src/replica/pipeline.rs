@@ -11,7 +11,7 @@ use super::conn::Conn;
 use super::set_watches::UnsetWatches;
 use super::shared::Shared;
 use super::store::Store;
-use crate::auth::Identities;
+use crate::auth::{AclChecks, Identities};
 use crate::error::Code;
 use crate::limits::CHANGES_KEPT;
 use crate::proto::OpCode;
@@ -53,9 +53,9 @@ impl Request {
     }
 
     /// It as a read of this operation that had to wait.
-    pub(super) fn ask(&self, op: OpCode) -> Ask<'_> {
+    pub(super) fn ask<'a>(&'a self, op: OpCode, checks: &'a AclChecks) -> Ask<'a> {
         let (holder, received) = (Holder::Held(&self.identities), self.received);
-        Ask { conn: &self.conn, xid: self.xid, op, record: &self.record, holder, received }
+        Ask { conn: &self.conn, xid: self.xid, op, record: &self.record, holder, checks, received }
     }
 
     /// Watches a portion of the paths of a setWatches: units of work, or `None` if it is ready for its answer.

@@ -7,13 +7,13 @@
 //!   (`Leader.propose`), and what was asked then is answered by nobody.
 //! * Where the session of a request is held is decided before the request is looked at.
 
-use super::admission_queue::Admitting;
-use super::admit::{Admission, Admitted};
+use super::admission_queue::{PendingClose, PendingMulti};
+use super::admit::{Admission, Admitted, OpenClose};
 use super::ask::is_closing;
 use super::input::StorageState;
 use super::leader_sessions::Owner;
 use super::node::Node;
-use super::observe::{Event, Work};
+use super::observe::Event;
 use super::pipeline::{Asked, Entry, Origin, Pending, Request, Source};
 use super::role_state::RoleState;
 use crate::auth::Identities;
@@ -60,8 +60,7 @@ impl Node {
 
     /// Something that needs no transaction: at once if nothing is before it.
     pub(super) fn queue(&mut self, entry: Entry, now: Now) {
-        self.pipeline.push(entry);
-        self.advance(now);
+        self.change_and_apply(now, |node| node.pipeline.push(entry));
     }
 
     fn write(&mut self, op: OpCode, request: Request, now: Now) {
@@ -98,7 +97,14 @@ impl Node {
             Some(Admitted::Open(multi)) => {
                 let (session, xid, identities) =
                     (request.conn.session_id(), request.xid, request.identities.clone());
-                self.keep_open(Admitting { multi, session, xid, moved, identities, request: Some(request) });
+                self.keep_multi_open(PendingMulti {
+                    multi,
+                    session,
+                    xid,
+                    moved,
+                    identities,
+                    request: Some(request),
+                });
             }
             Some(Admitted::Refused(code)) => self.queue(Entry::Refused(request, code), now),
             Some(Admitted::Txn(record)) => {
@@ -117,11 +123,12 @@ impl Node {
         }
         match self.with_admission(session, 0, now, |admission| admission.admit_own(kind, txn)) {
             Some(record) => self.propose(record, source, None, now),
-            None => self.forget(source),
+            None => self.forget_source(source),
         }
     }
 
-    /// Ends a session, in portions if it has many ephemerals. `xid` is 0 unless its client asks for it.
+    /// Closes a session with one transaction. `xid` is 0 unless its client asks for it. If the session has many
+    /// ephemerals, the admission stays open.
     pub(super) fn close_session(
         &mut self,
         id: SessionId,
@@ -133,38 +140,24 @@ impl Node {
         if matches!(source, Source::Own) {
             self.reaper.close_begins();
         }
-        if self.ends_in_portions(id) {
-            self.begin_to_end(id, xid, source, received, now);
-        } else {
-            self.propose_close(id, xid, source, received, now);
+        if mutant::on("close-in-two-transactions") {
+            self.delete_one_ephemeral(id, now);
         }
+        self.admit_close(
+            PendingClose { close: OpenClose::default(), session: id, xid, source, received },
+            now,
+        );
     }
 
-    /// Proposes the transaction that ends a session, with all that it still has.
-    pub(super) fn propose_close(
-        &mut self,
-        id: SessionId,
-        xid: i32,
-        source: Source,
-        received: Option<Instant>,
-        now: Now,
-    ) {
-        self.shared.note(&Event::Begins(Work::CloseSession));
-        let record = self.with_admission(id, xid, now, |admission| {
-            let part = admission.close_session();
-            admission.admit_own(part.kind, part.txn)
+    /// The defect `close-in-two-transactions`.
+    fn delete_one_ephemeral(&mut self, id: SessionId, now: Now) {
+        let path = self.shared.store().tree.ephemerals(id.0).next();
+        let record = self.with_admission(id, 0, now, |admission| {
+            let part = admission.delete(&path?, -1, None).ok()?;
+            Some(admission.admit_own(part.kind, part.txn))
         });
-        self.shared.note(&Event::Ends(Work::CloseSession));
-        match record {
-            Some(record) => self.propose(record, source, received, now),
-            None => self.forget(source),
-        }
-    }
-
-    /// Whoever asked for what cannot be proposed any more.
-    fn forget(&mut self, source: Source) {
-        if let Source::Client(origin) = source {
-            self.finish_flight(&origin.conn);
+        if let Some(record) = record.flatten() {
+            self.propose(record, Source::Own, None, now);
         }
     }
 
@@ -210,7 +203,7 @@ impl Node {
         let mut sessions = shared.sessions.lock();
         let standing =
             if let RoleState::Leading(leading) = &mut self.role { leading.standing() } else { None };
-        Some(make(&mut Admission {
+        let made = make(&mut Admission {
             config: &shared.config,
             store: &store,
             observer: &*shared.observer,
@@ -228,13 +221,16 @@ impl Node {
             wall_ms: now.wall_ms,
             growth: self.storage == StorageState::Good,
             standing,
-        }))
+            checks: &self.admission.checks,
+        });
+        self.meter.charge(self.admission.checks.take_cost());
+        Some(made)
     }
 
     /// The zxid of the next transaction. A standalone server counts on into the epoch, as ZooKeeper's
     /// does; a leader that has used up its counter has none, and must step down.
     fn next_zxid(&mut self) -> Option<Zxid> {
-        assert!(self.admission.admitting.is_none(), "a transaction would take the zxid of an open multi");
+        assert!(!self.admission.is_open(), "a transaction would take the zxid of an open request");
         let next = Zxid(self.proposer.last.0 + 1);
         if let RoleState::Leading(leading) = &mut self.role
             && next.counter() >= self.shared.config.epoch_end
@@ -255,9 +251,10 @@ impl Node {
         now: Now,
     ) {
         let zxid = record.header.zxid;
-        // Earlier steps have paid for the other changes of a long multi.
+        // Earlier steps have been charged for the other changes of a long multi, and for all changes of a close.
         let most = match record.txn {
             Txn::Multi(_) => 2 * self.shared.config.portion("multi-admitted-at-once"),
+            Txn::CloseSession { .. } => 0,
             _ => usize::MAX,
         };
         self.proposer.append(&mut record);
@@ -265,11 +262,10 @@ impl Node {
         let stages = StageTimes { received, admitted: now.mono, ..Default::default() };
         self.pipeline.push(Entry::Txn(Pending { record, unread: None, source, stages }));
         let (under_way, changes) = (self.pipeline.transactions(), self.proposer.outstanding.take_recorded());
-        self.work += 1 + (changes.min(most) + self.proposer.outstanding.take_looked()) as u64;
+        self.meter.charge(1 + changes.min(most) as u64);
         self.shared.note(&Event::Admitted { zxid, under_way, changes });
         if mutant::on("reply-before-sync") {
-            self.applied.commit(zxid);
-            self.advance(now);
+            self.change_and_apply(now, |node| node.applied.commit(zxid));
         }
     }
 }

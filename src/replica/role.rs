@@ -22,7 +22,7 @@ use crate::types::{Now, SessionId, Zxid};
 impl Node {
     /// Leads `epoch`, whose quorum has this node's history: serves at once. Zxids count from 1, and
     /// every session gets a full fresh time-out, but for those of which this node knows better ([`crate::session::Silence`]).
-    /// Ephemerals whose session nobody knows go by transactions, so that every member agrees.
+    /// Ephemerals whose session nobody knows are deleted by transactions from the next turn on, so that every member agrees.
     pub fn lead(&mut self, epoch: u32, now: Now) {
         self.begin(now);
         let first = Zxid::new(epoch, 0);
@@ -40,7 +40,6 @@ impl Node {
         self.role = RoleState::Leading(Box::new(LeaderSessions::new(epoch)));
         self.digest_state.exact(first);
         self.reaper.end(orphans.into_iter().map(SessionId));
-        self.close_silent(now);
     }
 
     /// Learns from a leader: from now on proposals and commits are taken. Clients are served from
@@ -78,7 +77,7 @@ impl Node {
             self.shared.discard(sessions.len(), sessions);
         }
         self.end_admission(now);
-        (self.applied.behind, self.applied.stop) = (false, None);
+        self.applied.stop = None;
         self.reaper = Reaper::new(now.mono, self.shared.config.container_interval);
     }
 
@@ -110,7 +109,7 @@ impl Node {
     pub fn restored(&mut self, recovered: Recovered, now: Now) {
         assert!(matches!(self.role, RoleState::Alone), "members take their state from their leader");
         assert!(
-            !self.applied.behind && !self.is_admitting(),
+            !self.is_behind() && !self.is_admitting(),
             "a database is replaced when nothing is under way"
         );
         self.stop_serving("the database was restored from a snapshot");
@@ -136,7 +135,7 @@ impl Node {
     /// (`initConfigInZKDatabase`): members do so outside of the log, each for itself.
     pub fn install_config(&mut self, text: &str, version: Zxid) {
         let mut store = self.shared.store_mut();
-        if self.applied.behind && version > store.tree.last_zxid() && version <= self.applied.committed() {
+        if self.is_behind() && version > store.tree.last_zxid() && version <= self.applied.committed() {
             return; // it was committed a moment ago: its transaction says so itself
         }
         let Some(node) = store.tree.get(CONFIG_PATH) else {
@@ -152,7 +151,7 @@ impl Node {
     fn begin(&mut self, now: Now) {
         debug_assert!(!matches!(self.role, RoleState::Alone), "a standalone server has no other role");
         self.look(now);
-        while self.fast_forward_multi() {}
+        while self.fast_forward_long_txn() {}
         self.pipeline.clear();
     }
 

@@ -5,11 +5,12 @@
 //! * Every request under way is taken off the counts once, whether it was answered or not.
 //! * What is applied between two roles is answered to nobody.
 
-use super::applied_state::{LongMulti, LongWork, Taken};
+use super::applied_state::{InProgress, LongTxn, Taken};
 use super::conn::Phase;
 use super::node::Node;
 use super::pipeline::Entry;
 use super::role_state::RoleState;
+use super::tasks::Task;
 use super::written::units;
 use crate::disk::Durable;
 use crate::tree::Changes;
@@ -25,24 +26,24 @@ impl Node {
             matches!(self.role, RoleState::Looking),
             "only who has no role is taken to its log's end"
         );
-        if self.fast_forward_multi() {
+        if self.fast_forward_long_txn() {
             return false;
         }
-        let end = self.step_end();
+        let budget = self.budget_of(Task::Commits);
         let shared = self.shared.clone();
         let mut store = shared.store.write();
-        while self.work < end
+        while !self.meter.is_spent(budget)
             && let Some(Entry::Txn(pending)) = self.pipeline.pop_ready(*last.get())
         {
-            if self.is_long_multi(&pending) {
+            if self.is_long_txn(&store, &pending) {
                 let taken = Taken { pending, queued: None, queue: None };
-                self.applied.keep(LongWork::Multi(LongMulti::new(taken)));
+                self.applied.keep(InProgress::Txn(LongTxn::new(taken)));
                 return false;
             }
             let record = &pending.record;
             let before = store.tree.node_count();
             store.tree.apply(&record.header, &record.txn, &mut Changes::default());
-            self.work += units(&record.txn, before.saturating_sub(store.tree.node_count()));
+            self.meter.charge(units(&record.txn, before.saturating_sub(store.tree.node_count())));
             store.note_session(record);
             let _ = self.verify_digest(&store, record);
         }
@@ -62,14 +63,10 @@ impl Node {
         if let RoleState::Learning(learning) = &mut self.role {
             waiting.extend(learning.stop());
         }
-        waiting.extend(self.sessions.ends.clear());
         for conn in &waiting {
             self.finish_flight(conn);
         }
-        if let Some(unanswered) = self.applied.unanswered.take() {
-            self.forget_source(unanswered.taken.pending.source);
-        }
-        self.disown_long_work();
+        self.disown_in_progress();
         let mut conns: Vec<_> = std::mem::take(&mut *self.shared.conns.lock()).into_iter().collect();
         conns.sort_unstable_by_key(|(id, _)| *id);
         for (_, conn) in conns {
@@ -86,9 +83,9 @@ impl Node {
     fn forget_all_watches(&mut self) {
         let empty = Watches::with_seed(self.shared.config.tree.hash_seed);
         let watches = std::mem::replace(&mut *self.shared.watches.lock(), empty);
-        self.sweeps = false;
+        self.has_unswept_watches = false;
         if mutant::on("watches-go-before-election") {
-            self.work += watches.count() as u64;
+            self.meter.charge(watches.count() as u64);
         }
         // What closed connections have left is in no count.
         let entries = if watches.is_unswept() { usize::MAX } else { watches.count() };

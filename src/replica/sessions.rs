@@ -1,7 +1,6 @@
 //! What only the core knows of sessions. Their time is kept by the tracker that connections share.
 
 use super::conn::Conn;
-use super::session_ends::SessionEnds;
 use crate::session::{IdSource, Silence};
 use crate::types::SessionId;
 use std::collections::HashMap;
@@ -11,13 +10,12 @@ pub(super) struct Sessions {
     pub ids: IdSource,
     /// Which connection holds a session.
     pub conns: HashMap<SessionId, Arc<Conn>>,
-    pub ends: SessionEnds,
     /// What this node knew of silent sessions when it led last.
     pub silence: Option<Silence>,
 }
 
 impl Sessions {
     pub fn new(ids: IdSource) -> Sessions {
-        Sessions { ids, conns: HashMap::new(), ends: SessionEnds::default(), silence: None }
+        Sessions { ids, conns: HashMap::new(), silence: None }
     }
 }

@@ -10,6 +10,7 @@ use super::conn::Conn;
 use super::observe::{Event, Observe};
 use super::store::Store;
 use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES};
+use crate::proto::OpCode;
 use crate::session::Tracker;
 use crate::types::decision::Decision;
 use crate::types::{ConnId, mutant};
@@ -87,6 +88,17 @@ impl Shared {
         let store = self.store.read();
         let whole = store.tree.is_whole() || mutant::on("multi-read-midway");
         (whole && !self.delivering.load(Ordering::Acquire)).then_some(store)
+    }
+
+    /// Like [`Shared::store_for_clients`], except that a ping need not wait for a long transaction: its reply shows only
+    /// the last zxid, which does not move before the transaction is whole.
+    #[inline]
+    pub(super) fn store_for(&self, op: OpCode) -> Option<RwLockReadGuard<'_, Store>> {
+        if op != OpCode::Ping {
+            return self.store_for_clients();
+        }
+        let store = self.store.read();
+        (!self.delivering.load(Ordering::Acquire)).then_some(store)
     }
 
     /// The state for a change that is no transaction (beginning and ending a snapshot).

@@ -1,11 +1,13 @@
 //! The node by itself: requests in, proofs in, frames out.
 
 mod bounds;
+mod close;
 mod crowds;
 mod ensemble;
 mod events;
 mod learner;
 mod listing;
+mod load;
 mod local;
 mod login;
 mod long;

@@ -14,7 +14,7 @@ use super::conn::Conn;
 use super::observe::Event;
 use super::shared::Shared;
 use crate::auth::rules::event_bits;
-use crate::auth::{Caller, any_of};
+use crate::auth::{Caller, any_of, check_cost};
 use crate::limits::{CHANGES_AT_ONCE, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
 use crate::proto::event_frame;
 use crate::tree::Change;
@@ -27,6 +27,9 @@ use std::sync::atomic::Ordering;
 /// Notifications that cost a unit of work. The first one for a connection counts twice. Its wake-up does not count: the
 /// core loop has a budget for those, and a step that ended with them would wake the same connections for each transaction.
 const EVENTS_A_UNIT: usize = 16;
+
+/// Ancestors and watches that the lookup of a change goes through for the cost of one notification.
+const VISITS_AN_EVENT: usize = 16;
 
 /// Notifications that a connection collects over several steps before it is woken: they share a write to its socket.
 const EVENTS_A_WRITE: usize = 64;
@@ -121,35 +124,50 @@ impl Delivery {
     /// Queues a portion of notifications: how many changes are finished then, and units of work.
     fn step(&mut self, shared: &Shared, changes: &[Change<'_>]) -> (usize, u64) {
         let limit = if mutant::on("events-at-once") { usize::MAX } else { shared.config.events_at_once };
-        let (mut finished, mut queued, woken) = (0, 0, self.to_wake.len());
+        let woken = self.to_wake.len();
+        let mut finished = 0;
+        // Both are measured in notifications, and each may reach the limit.
+        let mut queued = 0;
+        let mut lookups = 0;
         for change in changes.iter().take(CHANGES_AT_ONCE) {
             if self.served == self.hits.len() {
+                if lookups >= limit {
+                    break;
+                }
                 self.hits.clear();
                 (self.served, self.told, self.withheld) = (0, 0, 0);
-                shared.watches.lock().trigger(change.kind, &change.path, &mut |conn| self.hits.push(conn));
+                let visits = shared
+                    .watches
+                    .lock()
+                    .trigger(change.kind, &change.path, &mut |conn| self.hits.push(conn));
+                lookups += visits / VISITS_AN_EVENT;
             }
-            let portion = (self.hits.len() - self.served).min(limit - queued);
-            if portion > 0 {
-                self.tell(shared, change, portion);
-                queued += portion;
+            if self.served < self.hits.len() && queued < limit {
+                queued += self.tell(shared, change, limit - queued);
             }
             if self.served < self.hits.len() {
                 break;
             }
             finished += 1;
         }
-        (finished, ((self.to_wake.len() - woken + queued) / EVENTS_A_UNIT) as u64)
+        (finished, ((self.to_wake.len() - woken + queued + lookups) / EVENTS_A_UNIT) as u64)
     }
 
-    /// Tells the next `portion` watchers of a change.
-    fn tell(&mut self, shared: &Shared, change: &Change<'_>, portion: usize) {
+    /// Notifies the next watchers of a change until the cost reaches `room`, and returns the cost. A notification costs
+    /// 1, plus the cost of its permission check.
+    fn tell(&mut self, shared: &Shared, change: &Change<'_>, room: usize) -> usize {
         self.frame.clear();
         event_frame(&mut self.frame, change.zxid, change.kind, &change.path);
         let conns = shared.conns.lock();
         let open = world_allows(&change.acl, event_bits(change.kind));
-        for id in &self.hits[self.served..][..portion] {
+        let mut cost = 0;
+        while cost < room
+            && let Some(id) = self.hits.get(self.served)
+        {
+            self.served += 1;
+            cost += 1;
             let Some(conn) = conns.get(id) else { continue };
-            if !open && !may_hear(shared, conn, change) && !mutant::on("event-unfiltered") {
+            if !open && !may_hear(shared, conn, change, &mut cost) && !mutant::on("event-unfiltered") {
                 self.withheld += 1;
                 continue;
             }
@@ -160,16 +178,17 @@ impl Delivery {
                 self.to_wake.push(conn.clone());
             }
         }
-        self.served += portion;
         if self.served == self.hits.len() {
             let (told, withheld) = (self.told, self.withheld);
             shared.note(&Event::Fired { kind: change.kind, told, withheld, bytes: told * self.frame.len() });
         }
+        cost
     }
 }
 
-fn may_hear(shared: &Shared, conn: &Conn, change: &Change<'_>) -> bool {
+fn may_hear(shared: &Shared, conn: &Conn, change: &Change<'_>, cost: &mut usize) -> bool {
     let caller = Caller { providers: &shared.config.providers, identities: &conn.identities() };
+    *cost += check_cost(&change.acl, caller) as usize;
     any_of(&change.acl, event_bits(change.kind), caller)
 }
 

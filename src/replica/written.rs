@@ -22,7 +22,7 @@ pub(super) fn written(shared: &Shared, txn: &Txn) {
         shared.note(&Event::Written { path, bytes, times });
     };
     match txn {
-        Txn::CloseSession { paths } => paths.iter().flatten().for_each(|path| tell(path, 0, 1)),
+        Txn::CloseSession { paths } => paths_deleted(shared, paths.as_deref().unwrap_or_default()),
         Txn::Multi(parts) if !parts.iter().any(|part| matches!(part.txn, Txn::Error { .. })) => {
             parts_written(shared, parts);
         }
@@ -32,6 +32,11 @@ pub(super) fn written(shared: &Shared, txn: &Txn) {
             }
         }
     }
+}
+
+/// Reports ephemerals that were deleted with their session.
+pub(super) fn paths_deleted(shared: &Shared, paths: &[String]) {
+    paths.iter().for_each(|path| shared.note(&Event::Written { path, bytes: 0, times: 1 }));
 }
 
 /// The same of parts of a multi: those that are alike at once.

@@ -6,12 +6,12 @@
 //!   answered by a code and changes nothing more than Java changes.
 //! * A multi is applied whole or, when it carries an error, not at all.
 //! * The last zxid moves when the whole transaction is in.
-//! * Between the portions of a multi the tree is not whole ([`Tree::is_whole`]): no other transaction and no snapshot begins.
+//! * Between the portions of a multi or a close the tree is not whole ([`Tree::is_whole`]): no other transaction and no snapshot begins.
 
 use super::edit::NewNode;
 use super::{AclList, Tree};
 use crate::error::Code;
-use crate::limits::PARTS_KEPT;
+use crate::limits::{BYTES_A_UNIT, PARTS_KEPT};
 use crate::proto::EventKind;
 use crate::txn::{CreateTxn, SubTxn, Txn, TxnHeader, kind};
 use crate::types::mode::CONTAINER_OWNER;
@@ -52,6 +52,30 @@ pub(super) struct MultiProgress {
     failed: bool,
     after_error: bool,
     results: Applied,
+}
+
+/// How far the close of a session is applied.
+#[derive(Debug)]
+pub(super) struct CloseProgress {
+    zxid: Zxid,
+    /// How many of the paths that the transaction lists are deleted.
+    listed: usize,
+}
+
+/// What one call of [`Tree::apply_close_portion`] did.
+#[derive(Debug)]
+pub struct ClosePortion<'t> {
+    /// The listed paths that it processed.
+    pub listed: &'t [String],
+    /// The sum of [`delete_cost`] over all paths that it processed, listed or not.
+    pub cost: usize,
+    /// Whether the session has no ephemerals left.
+    pub is_last: bool,
+}
+
+/// The units of work of deleting an ephemeral with its session. No request bounds the total length of these paths.
+pub fn delete_cost(path: &str) -> usize {
+    1 + path.len() / BYTES_A_UNIT
 }
 
 /// One change that watches may want to know of.
@@ -107,8 +131,13 @@ impl Tree {
         self.free_rests();
         let applied = match txn {
             Txn::Multi(parts) => self.apply_parts(h, parts, usize::MAX, changes).results,
+            Txn::CloseSession { paths } if self.close.is_some() => {
+                self.apply_close_portion(h, paths.as_deref().unwrap_or_default(), usize::MAX, changes);
+                self.close = None;
+                Applied::code(Code::Ok)
+            }
             _ => {
-                assert!(self.is_whole(), "a transaction is applied in the middle of a multi");
+                assert!(self.is_whole(), "a transaction is applied in the middle of another one");
                 self.apply_one(h, h.kind, txn, changes)
             }
         };
@@ -134,10 +163,44 @@ impl Tree {
         (first..multi.done, &multi.results.parts[first..])
     }
 
-    /// Is it the state after [`Tree::last_zxid`], without the first parts of a multi?
+    /// Deletes ephemerals of the closing session until their cost reaches `most`: first those that the transaction
+    /// lists, then the others. After the last portion, [`Tree::apply`] ends the transaction.
+    pub fn apply_close_portion<'t>(
+        &mut self,
+        h: &TxnHeader,
+        listed: &'t [String],
+        most: usize,
+        changes: &mut Changes<'t>,
+    ) -> ClosePortion<'t> {
+        assert!(self.multi.is_none(), "a close is applied in the middle of a multi");
+        let mut progress = self.close.take().unwrap_or(CloseProgress { zxid: h.zxid, listed: 0 });
+        assert_eq!(progress.zxid, h.zxid, "a close is applied in the middle of another one");
+        let first = progress.listed;
+        let mut cost = 0;
+        while cost < most {
+            let path = if let Some(path) = listed.get(progress.listed) {
+                progress.listed += 1;
+                Cow::Borrowed(path.as_str())
+            } else if let Some(path) = self.ephemerals(h.client_id).next() {
+                Cow::Owned(path)
+            } else {
+                break;
+            };
+            cost += delete_cost(&path);
+            let is_listed = matches!(path, Cow::Borrowed(_));
+            let deleted = self.delete(path, h.zxid, changes);
+            assert!(is_listed || deleted.is_ok(), "an ephemeral cannot be found by its own path");
+        }
+        let is_last = progress.listed == listed.len() && self.ephemerals_of(h.client_id) == 0;
+        let listed = &listed[first..progress.listed];
+        self.close = Some(progress);
+        ClosePortion { listed, cost, is_last }
+    }
+
+    /// Whether the tree is exactly the state after [`Tree::last_zxid`], without a part of the next transaction.
     #[inline]
     pub fn is_whole(&self) -> bool {
-        self.multi.is_none()
+        self.multi.is_none() && self.close.is_none()
     }
 
     /// What came of a transaction is told: the memory of a multi's results serves the next one.
@@ -196,6 +259,7 @@ impl Tree {
     }
 
     fn begin_multi(&mut self, h: &TxnHeader, parts: &[SubTxn]) -> MultiProgress {
+        assert!(self.close.is_none(), "a multi is applied in the middle of a close");
         let failed = parts.iter().any(|p| p.kind == kind::ERROR);
         let mut results =
             Applied { code: Code::Ok, stat: None, parts: std::mem::take(&mut self.spare_parts) };

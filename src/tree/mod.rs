@@ -46,7 +46,7 @@ mod usage;
 mod view;
 
 pub use acl::{AclList, OPEN_ACL_ID};
-pub use apply::{Applied, Change, Changes};
+pub use apply::{Applied, Change, Changes, ClosePortion, delete_cost};
 pub use children::ChildNames;
 pub use expiry::ExpiryScan;
 pub use load::{LoadError, TreeBuilder};
@@ -59,7 +59,7 @@ pub use view::NodeView;
 use crate::limits::DIGEST_LOG;
 use crate::types::{Owner, Zxid, mutant};
 use acl::AclTable;
-use apply::MultiProgress;
+use apply::{CloseProgress, MultiProgress};
 use node::ROOT;
 use owners::Owners;
 use quota::QuotaPaths;
@@ -116,6 +116,8 @@ pub struct Tree {
     spare_parts: Vec<(i32, Applied)>,
     /// See [`Tree::apply_portion`].
     multi: Option<MultiProgress>,
+    /// The close of a session that is partly applied.
+    close: Option<CloseProgress>,
 }
 
 impl Tree {
@@ -147,6 +149,7 @@ impl Tree {
             data_size: 0,
             spare_parts: Vec::new(),
             multi: None,
+            close: None,
             cfg,
         };
         tree.acls.hold(acl::OPEN_SLOT);

@@ -186,7 +186,7 @@ impl SnapshotCursor {
 impl Tree {
     /// Opens a view of this moment. Several may be open at once.
     pub fn begin_snapshot(&mut self) -> SnapshotCursor {
-        assert!(self.is_whole(), "a snapshot begins in the middle of a multi");
+        assert!(self.is_whole(), "a snapshot begins in the middle of a transaction");
         let barrier = self.store.set_barrier();
         let identity = Arc::new(());
         self.snapshots.active.push(Active {

@@ -105,6 +105,11 @@ impl<'a> NodeView<'a> {
         })
     }
 
+    /// Bytes of a reply that lists its children.
+    pub fn list_bytes(&self) -> usize {
+        self.tree.store.list_bytes(self.id) as usize
+    }
+
     /// Number of its children.
     #[inline]
     pub fn child_count(&self) -> usize {

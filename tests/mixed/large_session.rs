@@ -1,9 +1,9 @@
-//! A session with many ephemerals expires in portions under our leader, and Java's followers end with the same tree.
+//! A session with many ephemerals expires in several steps under our leader, and Java's followers end with the same tree.
 
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::limits::EPHEMERALS_AT_ONCE;
+use oxkeeper::limits::PARTS_AT_ONCE;
 use oxkeeper::types::{Acl, CreateMode};
 
 use crate::harness::group::SETTLE;
@@ -21,7 +21,7 @@ fn mixed_javas_follower_takes_the_end_of_a_large_session() {
     let config =
         ClientConfig::new(&group.member(2).address()).expect("an address").timeout(Duration::from_secs(4));
     let (session, _) = Blocking::connect(config).expect("a session");
-    for n in 0..=EPHEMERALS_AT_ONCE {
+    for n in 0..=PARTS_AT_ONCE {
         session
             .wait(session.client().create(&format!("/e{n}"), None, &[Acl::open()], CreateMode::Ephemeral))
             .expect("created");
@@ -34,7 +34,7 @@ fn mixed_javas_follower_takes_the_end_of_a_large_session() {
         assert!(Instant::now() < deadline, "the session stays:\n{}", group.logs());
         std::thread::sleep(Duration::from_millis(100));
     }
-    assert_eq!(group.wait_level(), Ok(before + 3), "the mark, a portion and the close");
+    assert_eq!(group.wait_level(), Ok(before + 1), "the close is one transaction");
     assert_eq!(
         fourlw::value(&group.member(1).ask("mntr").expect("an answer"), "zk_ephemerals_count"),
         Some("0")

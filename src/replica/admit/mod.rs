@@ -8,11 +8,13 @@
 //!   be decoded does not (but a multi does), nor one that finds the disk full.
 //! * Admission changes nothing but [`OutstandingChanges`] and the tracker's closing marks.
 
+mod close;
 mod create;
 mod multi;
 mod reconfig;
 mod update;
 
+pub(super) use close::OpenClose;
 pub(super) use multi::OpenMulti;
 pub use reconfig::Standing;
 
@@ -22,11 +24,12 @@ use super::observe::{Event, Observe};
 use super::store::Store;
 use super::txn_pool::TxnPool;
 use crate::auth::rules::rule;
-use crate::auth::{Caller, Identities, any_of, fix_up, is_super};
+use crate::auth::{AclChecks, Caller, Identities, fix_up, is_super};
 use crate::error::Code;
 use crate::jute::Reader;
 use crate::proto::{OpCode, Request};
 use crate::session::Tracker;
+use crate::tree::AclList;
 use crate::txn::{DIGEST_VERSION, Record, SubTxn, Txn, TxnDigest, TxnHeader, kind};
 use crate::types::{Acl, SessionId, Zxid, mutant, path};
 use bytes::Bytes;
@@ -45,6 +48,7 @@ pub(super) struct Admission<'a> {
     /// What [`Admission::check_session`] said: the parts of a multi ask it again.
     pub checked: OnceCell<Result<(), Refusal>>,
     pub identities: &'a Identities,
+    pub checks: &'a AclChecks,
     /// Bytes that the `auth` entries of the request may still stand for.
     pub auth_room: usize,
     /// Is the session held by another server than the one that asks?
@@ -86,6 +90,7 @@ pub(super) enum Admitted {
 impl Admission<'_> {
     /// Admits a client's write.
     pub fn admit(&mut self, op: OpCode, record: &Bytes) -> Admitted {
+        self.checks.forget_verdicts();
         if op == OpCode::Multi {
             return self.multi(record);
         }
@@ -202,8 +207,12 @@ impl Admission<'_> {
     }
 
     /// Does the list allow the caller what the rule of `op` asks for?
-    fn require(&self, list: &[Acl], op: OpCode) -> Result<(), Refusal> {
-        if any_of(list, rule(op).bits(), self.caller()) { Ok(()) } else { Err(Code::NoAuth.into()) }
+    fn require(&self, list: &AclList, op: OpCode) -> Result<(), Refusal> {
+        if self.checks.any_of(list, rule(op).bits(), self.caller()) {
+            Ok(())
+        } else {
+            Err(Code::NoAuth.into())
+        }
     }
 
     fn quota(&self, path: &str, bytes: i64, count: i64) -> Result<(), Refusal> {

@@ -71,10 +71,12 @@ impl Admission<'_> {
         }
     }
 
-    /// Reads up to `most` parts, and admits those before a refusal; true when there are no more to read.
+    /// Reads up to `most` parts, fewer if their permission checks are expensive, and admits those before a refusal.
+    /// Returns true when there are no more to read.
     fn admit_parts(&mut self, multi: &mut Progress, frame: &Bytes, most: usize) -> bool {
-        for _ in 0..most {
-            if multi.malformed {
+        for admitted in 0..most {
+            let is_spent = admitted as u64 + self.checks.cost() >= most as u64;
+            if multi.malformed || is_spent && !mutant::on("acl-checks-unbounded") {
                 break;
             }
             match multi.cursor.next(frame) {

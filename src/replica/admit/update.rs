@@ -8,22 +8,15 @@
 use super::super::changes::{ChangeSlot, Mark, NewData, NodeState};
 use super::{Admission, Refusal, next_version, parent_of, share, valid};
 use crate::error::Code;
-use crate::limits::EPHEMERAL_BYTES_AT_ONCE;
 use crate::proto::OpCode;
 use crate::tree::digest;
-use crate::txn::{self, Record, SubTxn, Txn, kind};
+use crate::txn::{SubTxn, Txn, kind};
 use crate::types::{Acl, Owner, StatPersisted, mutant};
 use bytes::Bytes;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 impl Admission<'_> {
-    pub(super) fn delete(
-        &mut self,
-        path: &str,
-        version: i32,
-        mark: Option<&mut Mark>,
-    ) -> Result<SubTxn, Refusal> {
+    pub fn delete(&mut self, path: &str, version: i32, mark: Option<&mut Mark>) -> Result<SubTxn, Refusal> {
         self.check_session()?;
         let parent_path = deletable_parent(path)?;
         let (from, at) = (self.outstanding.spot(parent_path), self.outstanding.spot(path));
@@ -129,73 +122,6 @@ impl Admission<'_> {
         self.require(&node.acl, OpCode::Check)?;
         let version = next_version(node.stat.version, version)?;
         Ok(SubTxn { kind: kind::CHECK, txn: Txn::Check { path: self.txn_pool.path(path), version } })
-    }
-
-    /// Ends the session: its ephemerals, those under way included, in path order. Those that the
-    /// transaction does not name go by their owner when it is applied.
-    pub fn close_session(&mut self) -> SubTxn {
-        let (tree, session) = (&self.store.tree, self.session.0);
-        let mut under_way = BTreeSet::new();
-        self.outstanding.adjust_ephemerals(session, &mut under_way);
-        self.note_ephemerals_gone(&under_way);
-        let mut paths: Vec<String> = under_way.into_iter().collect();
-        for (parent, gone) in self.outstanding.end_session(self.zxid, tree, session, &mut paths) {
-            self.note_children_gone(&tree.view(parent).path(), gone);
-        }
-        paths.sort_unstable();
-        self.sessions.set_closing(self.session);
-        let paths = self.config.close_session_paths.then(|| txn::named(paths));
-        SubTxn { kind: kind::CLOSE_SESSION, txn: Txn::CloseSession { paths } }
-    }
-
-    /// Deletes some ephemerals of a session that ends, before it does ([`super::super::session_end`]). `None` if all
-    /// that the tree has of it are being deleted already.
-    pub fn delete_ephemerals(&mut self) -> Option<Record> {
-        let mut bytes = 0;
-        let fits = |path: &String| {
-            bytes += path.len();
-            bytes <= EPHEMERAL_BYTES_AT_ONCE || bytes == path.len()
-        };
-        let held = self.store.tree.ephemerals(self.session.0);
-        let mut paths: BTreeSet<String> =
-            held.take(self.config.ephemerals_at_once).take_while(fits).collect();
-        self.outstanding.adjust_ephemerals(self.session.0, &mut paths);
-        self.note_ephemerals_gone(&paths);
-        let delete = |path| SubTxn { kind: kind::DELETE, txn: Txn::Delete { path } };
-        let parts: Vec<SubTxn> = paths.into_iter().map(delete).collect();
-        (!parts.is_empty()).then(|| self.admit_own(kind::MULTI, Txn::Multi(parts)))
-    }
-
-    /// These znodes go. A parent changes once for all that follow each other below it.
-    fn note_ephemerals_gone(&mut self, paths: &BTreeSet<String>) {
-        let tree = &self.store.tree;
-        let mut paths = paths.iter().peekable();
-        while let Some(first) = paths.next() {
-            let Ok(parent_path) = parent_of(first) else { continue };
-            let mut gone = 0;
-            let mut next = Some(first);
-            while let Some(path) = next {
-                let at = self.outstanding.spot(path);
-                if let Some(digest) = self.outstanding.digest_at(tree, path, at) {
-                    self.outstanding.put(self.zxid, path, at, digest, None, None);
-                    gone += 1;
-                }
-                next = paths.next_if(|path| parent_of(path) == Ok(parent_path));
-            }
-            self.note_children_gone(parent_path, gone);
-        }
-    }
-
-    /// So many znodes go from below a parent.
-    fn note_children_gone(&mut self, parent_path: &str, gone: i64) {
-        let from = self.outstanding.spot(parent_path);
-        let parent = self.outstanding.get(&self.store.tree, parent_path, from).map(Cow::into_owned);
-        if let (Ok(parent), true) = (parent, gone > 0) {
-            let (stat, before) = (parent.stat, parent.digest);
-            let mut after = parent.with_stat(StatPersisted { pzxid: stat.pzxid.max(self.zxid.0), ..stat });
-            after.children -= gone;
-            self.outstanding.put(self.zxid, parent_path, from, before, Some(after), None);
-        }
     }
 }
 

@@ -77,12 +77,15 @@ fn a_session_with_many_long_ephemerals_ends_by_a_short_transaction() {
         assert_eq!(w.create(&c, path, 1), 0);
     }
     w.send(&c, 9, OpCode::CloseSession, &Request::CloseSession);
+    while w.node.is_admitting() {
+        w.node.handle_timeout(w.now);
+    }
     let mut appends = Vec::new();
     w.node.take_appends(&mut appends);
     let longest = appends.iter().map(|proposal| proposal.bytes.len()).max();
     assert!(longest.is_some_and(|bytes| bytes < CLOSE_PATHS_BYTES * 3 / 2), "{longest:?}");
     w.unsynced = appends.last().map(|last| last.zxid);
-    w.sync();
+    w.work_off();
     assert!(w.notes.0.lock().is_empty(), "the digest of the tree is what was foreseen");
     let store = w.shared.store();
     assert!(paths.iter().all(|path| store.tree.get(path).is_none()));

@@ -142,57 +142,7 @@ fn sessions_that_fall_silent_together_end_some_at_a_time() {
     assert_eq!((store.sessions.len(), store.tree.ephemerals_count()), (0, 0));
 }
 
-/// A session with 35 ephemerals, of which one transaction may take away 10.
-fn with_a_large_session() -> (World, Arc<Conn>) {
-    let mut w = World::new(|config| config.ephemerals_at_once = 10);
-    let conn = w.connect();
-    for n in 0..35 {
-        w.create(&conn, &format!("/e{n:02}"), 1);
-    }
-    (w, conn)
-}
-
-#[test]
-fn many_ephemerals_of_a_closed_session_go_in_portions_and_then_it_ends() {
-    let (mut w, a) = with_a_large_session();
-    let watcher = w.connect();
-    w.ask(&watcher, OpCode::Exists, &Request::Exists { path: "/e34".into(), watch: true });
-    w.send(&a, 99, OpCode::CloseSession, &Request::CloseSession);
-    for left in [35, 25, 15, 5] {
-        let store = w.shared.store();
-        assert_eq!((store.tree.ephemerals_count(), store.sessions.len()), (left, 2));
-        drop(store);
-        assert!(a.session().is_some_and(|s| s.is_closing()) && w.node.under_way() == 1);
-        w.sync();
-        assert!(left == 5 || w.node.poll_timeout() <= w.now.mono, "the next portion is due");
-        w.node.handle_timeout(w.now);
-    }
-    let store = w.shared.store();
-    assert_eq!((store.tree.ephemerals_count(), store.sessions.len()), (0, 1));
-    drop(store);
-    assert_eq!(headers(&w.frames(&a)), vec![(99, 0)], "its client hears of the end");
-    assert_eq!(w.frames(&watcher).len(), 1, "and its watcher of the znode");
-}
-
-/// Its client may come back under the next leader, and must find all of its ephemerals or no session.
-#[test]
-fn a_session_that_the_server_ends_is_marked_before_its_first_portion() {
-    let (mut w, a) = with_a_large_session();
-    let id = a.session_id();
-    w.node.handle(Input::CloseSession(id), w.now);
-    for left in [35, 25, 15, 5] {
-        w.sync();
-        let store = w.shared.store();
-        assert_eq!((store.tree.ephemerals_count(), store.sessions[&id.0]), (left, EXPIRED));
-        assert_eq!(a.phase(), Phase::Closed);
-        drop(store);
-        w.node.handle_timeout(w.now);
-    }
-    w.sync();
-    let store = w.shared.store();
-    assert_eq!((store.tree.ephemerals_count(), store.sessions.len()), (0, 0));
-}
-
+/// Leaders of earlier releases mark a large session before they close it in several transactions.
 #[test]
 fn the_next_leader_renews_no_marked_session_and_ends_it() {
     let mut w = World::member(1, |_| {});

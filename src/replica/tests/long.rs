@@ -2,7 +2,7 @@
 
 use super::ensemble::Ensemble;
 use super::*;
-use crate::limits::{CHANGES_AT_ONCE, EPHEMERALS_AT_ONCE, OUTGOING_HARD, STEP_WORK};
+use crate::limits::{CHANGES_AT_ONCE, OUTGOING_HARD, PARTS_AT_ONCE, STEP_WORK};
 use crate::types::decision::Decision;
 use crate::zab::Proposal;
 use proptest::prelude::*;
@@ -97,6 +97,7 @@ fn outputs(parts_at_once: usize, multis: &[(Vec<u8>, u8)]) -> (Vec<Vec<u8>>, Vec
         w.send(&conn, xid + 2, OpCode::GetEphemerals, &Request::GetEphemerals { prefix: "/s-".into() });
         (0..*steps).for_each(|_| step(&mut w));
     }
+    w.send(&conn, i32::MAX, OpCode::CloseSession, &Request::CloseSession);
     (0..1000).for_each(|_| step(&mut w));
     assert_eq!((w.node.in_process(), w.shared.outstanding()), (0, 0));
     let decisions = audit.0.lock().clone();
@@ -125,7 +126,7 @@ fn no_step_of_the_longest_multi_is_long() {
         w.node.handle_timeout(w.now);
         w.node.take_appends(&mut log);
         log.last().iter().for_each(|last| w.node.handle_durable(&durable(last.zxid), w.now));
-        assert!(w.node.work_done() - before <= 3 * STEP_WORK + EPHEMERALS_AT_ONCE as u64);
+        assert!(w.node.work_done() - before <= 3 * STEP_WORK + PARTS_AT_ONCE as u64);
     }
     let frames = w.frames(&conn);
     assert_eq!(headers(&frames), [(1, 0), (2, 0), (3, 0)]);

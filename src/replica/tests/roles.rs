@@ -57,6 +57,7 @@ fn a_leader_gives_every_session_a_full_time_out_and_takes_back_its_orphans_by_tr
     w.node.replace(Recovered { tree, sessions }, w.now);
     w.now.mono = Instant::from_millis(60_000);
     w.node.lead(3, w.now);
+    w.node.handle_timeout(w.now);
     let records = made(&mut w);
     assert_eq!(records.len(), 1);
     assert_eq!((records[0].header.client_id, records[0].header.kind), (6, kind::CLOSE_SESSION));

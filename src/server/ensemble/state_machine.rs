@@ -19,7 +19,7 @@ use crate::driver::Branch;
 use crate::peer::{Packet, PacketKind};
 use crate::replica::member::{Member, MemberInput, MemberOutput};
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
-use crate::server::runtime::backlog::Budget;
+use crate::server::runtime::backlog::TimeSlice;
 use crate::server::runtime::state_machine::StateMachine;
 use crate::types::{Instant, LinkId, Now};
 
@@ -76,7 +76,7 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
         self.member.handle(input, now);
     }
 
-    fn handle_packets(&mut self, link: LinkId, packets: &mut IntoIter<Packet>, budget: &Budget, now: Now) {
+    fn handle_packets(&mut self, link: LinkId, packets: &mut IntoIter<Packet>, budget: &TimeSlice, now: Now) {
         let waiting = packets.len();
         while let Some(packet) = packets.next() {
             self.io.figures.received(packet.kind);

@@ -15,17 +15,17 @@ use crate::os::clock;
 use crate::types::Instant;
 
 /// How long messages are handled before what came of them is handed on.
-pub struct Budget(Instant);
+pub struct TimeSlice(Instant);
 
-impl Budget {
+impl TimeSlice {
     /// A full one.
-    pub fn new(now: Instant) -> Budget {
-        Budget(now + Duration::from_millis(CORE_BUDGET_MS))
+    pub fn new(now: Instant) -> TimeSlice {
+        TimeSlice(now + Duration::from_millis(CORE_BUDGET_MS))
     }
 
     /// For work that shares its step with other work.
-    pub fn half(now: Instant) -> Budget {
-        Budget(now + Duration::from_millis(CORE_BUDGET_MS) / 2)
+    pub fn half(now: Instant) -> TimeSlice {
+        TimeSlice(now + Duration::from_millis(CORE_BUDGET_MS) / 2)
     }
 
     /// Is it spent? Asked only where more waits: a lone message costs no look at the clock.

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use tracing::error;
 
-use super::backlog::{Backlog, Budget};
+use super::backlog::{Backlog, TimeSlice};
 use super::batch_timing::BatchTiming;
 use super::disk_thread::{DiskService, DiskWork};
 use super::executor::{Caller, EventLoop};
@@ -109,7 +109,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     fn handle_messages(&mut self, batch: &mut Vec<CoreMessage>, now: Now) -> usize {
         let (mut handled, mut messages) = (0, batch.drain(..));
         if self.backlog.is_empty() {
-            let budget = Budget::new(now.mono);
+            let budget = TimeSlice::new(now.mono);
             while let Some(message) = messages.next() {
                 self.handle(message, &budget, now);
                 handled += 1;
@@ -128,7 +128,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
 
     /// Handles messages of one lane until its half of the budget is spent; how many.
     fn work_off(&mut self, now: Now, next: fn(&mut Backlog) -> Option<CoreMessage>) -> usize {
-        let (mut handled, budget) = (0, Budget::half(now.mono));
+        let (mut handled, budget) = (0, TimeSlice::half(now.mono));
         while let Some(message) = next(&mut self.backlog) {
             self.handle(message, &budget, now);
             handled += 1;
@@ -139,7 +139,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         handled
     }
 
-    fn handle(&mut self, message: CoreMessage, budget: &Budget, now: Now) {
+    fn handle(&mut self, message: CoreMessage, budget: &TimeSlice, now: Now) {
         let machine = &mut self.core.machine;
         match message {
             CoreMessage::Input(input) => self.core.throttle.offer(machine, input, now),
@@ -250,7 +250,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         if touched.len() <= SENT_BY_CORE {
             self.timing.sends(touched.len(), || touched.drain(..).for_each(|conn| conn.send()));
         } else {
-            let (budget, mut woken) = (Budget::half(clock::mono()), 0);
+            let (budget, mut woken) = (TimeSlice::half(clock::mono()), 0);
             for conns in touched.chunks(WOKEN_AT_ONCE) {
                 conns.iter().for_each(|conn| conn.wake());
                 woken += conns.len();

@@ -64,8 +64,7 @@ impl StateMachine for Standalone {
 
     fn handle_timeout(&mut self, now: Now) {
         if self.front.is_suspended() {
-            self.node.catch_up(now);
-            self.node.continue_admission(now);
+            self.node.drain_requests(now);
         } else {
             self.node.handle_timeout(now);
         }

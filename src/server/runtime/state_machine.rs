@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::vec::IntoIter;
 
-use super::backlog::Budget;
+use super::backlog::TimeSlice;
 use super::snapshot_service::{Restored, Restoring};
 use crate::peer::Packet;
 use crate::replica::member::MemberInput;
@@ -39,7 +39,7 @@ pub trait StateMachine: Send {
     fn handle_member(&mut self, _input: MemberInput, _now: Now) {}
 
     /// Takes packets of another member, until the budget is spent; the others are left.
-    fn handle_packets(&mut self, _: LinkId, _packets: &mut IntoIter<Packet>, _: &Budget, _now: Now) {}
+    fn handle_packets(&mut self, _: LinkId, _packets: &mut IntoIter<Packet>, _: &TimeSlice, _now: Now) {}
 
     /// Does what is due, in portions: one a call.
     fn handle_timeout(&mut self, now: Now);

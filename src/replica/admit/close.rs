@@ -1,0 +1,153 @@
+//! The close of a session: one transaction that deletes all its ephemerals, however many there are.
+//!
+//! A single transaction is what makes a close atomic: no client, and no later leader of either implementation, can find
+//! the session alive with only some of its ephemerals. It also keeps the close in its place among a learner's requests.
+//!
+//! Admission has to visit every ephemeral to compute the digest and the parents' child counts, which may take several
+//! steps. Commits are applied in between, yet the walk sees a stable set: no change record is removed while the close is
+//! open, and a node without a record is not touched by any outstanding transaction.
+
+use super::{Admission, parent_of};
+use crate::limits::CLOSE_PATHS_BYTES;
+use crate::tree::{NodeId, delete_cost};
+use crate::txn::{self, Record, Txn, kind};
+use crate::types::{StatPersisted, mutant};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Each ephemeral is looked up, and its deletion is recorded.
+const UNITS_AN_EPHEMERAL: usize = 2;
+
+/// The progress of the admission of a close.
+#[derive(Default)]
+pub(in crate::replica) struct OpenClose {
+    /// The next of the session's ephemerals in the tree.
+    next: NodeId,
+    /// How many ephemerals are deleted without a change record of their own.
+    unrecorded: usize,
+    /// The paths that the transaction lists. Those beyond [`CLOSE_PATHS_BYTES`] are deleted by their owner.
+    listed: BTreeSet<String>,
+    listed_bytes: usize,
+}
+
+impl OpenClose {
+    fn list(&mut self, path: String) {
+        if self.listed_bytes < CLOSE_PATHS_BYTES {
+            self.listed_bytes += path.len();
+            self.listed.insert(path);
+        }
+    }
+}
+
+/// The result of one step.
+pub(in crate::replica) struct CloseStep {
+    /// The transaction, after the last step.
+    pub record: Option<Record>,
+    /// Units of work.
+    pub cost: u64,
+}
+
+impl Admission<'_> {
+    /// Takes one step of the close of the session. Until it returns a record, nothing else may be admitted.
+    pub fn close_session(&mut self, close: &mut OpenClose) -> CloseStep {
+        self.sessions.set_closing(self.session);
+        self.outstanding.pin();
+        let most = self.config.portion("large-session-ends-at-once").div_ceil(UNITS_AN_EPHEMERAL);
+        let mut visited = 0;
+        let is_complete = self.delete_changed_ephemerals(close, most, &mut visited)
+            && self.delete_unchanged_ephemerals(close, most, &mut visited);
+        if mutant::on("crowd-ends-at-once") {
+            visited += self.outstanding.records() + self.outstanding.unrecorded();
+        }
+        let cost = (UNITS_AN_EPHEMERAL * visited) as u64;
+        if !is_complete {
+            return CloseStep { record: None, cost };
+        }
+        self.outstanding.unpin();
+        self.outstanding.end_session(self.zxid, self.session.0, close.unrecorded);
+        let paths = self.config.close_session_paths.then(|| txn::named(std::mem::take(&mut close.listed)));
+        CloseStep { record: Some(self.record(kind::CLOSE_SESSION, Txn::CloseSession { paths })), cost }
+    }
+
+    /// Deletes ephemerals that have an outstanding change. Returns true when none is left.
+    fn delete_changed_ephemerals(&mut self, close: &mut OpenClose, most: usize, visited: &mut usize) -> bool {
+        let mut paths = BTreeSet::new();
+        let mut is_complete = true;
+        for path in self.outstanding.owned_by(self.session.0) {
+            if *visited >= most {
+                is_complete = false;
+                break;
+            }
+            *visited += delete_cost(path);
+            paths.insert(path.to_owned());
+        }
+        self.record_deletes(&paths);
+        paths.into_iter().for_each(|path| close.list(path));
+        is_complete
+    }
+
+    /// Accounts for the ephemerals that only the tree has. Returns true when none is left.
+    fn delete_unchanged_ephemerals(
+        &mut self,
+        close: &mut OpenClose,
+        most: usize,
+        visited: &mut usize,
+    ) -> bool {
+        // An earlier close of the same session has accounted for them already.
+        if self.outstanding.has_ended(self.session.0) {
+            return true;
+        }
+        let tree = &self.store.tree;
+        let mut parents = BTreeMap::<NodeId, i64>::new();
+        let mut is_complete = true;
+        for node in tree.ephemeral_nodes_from(self.session.0, close.next) {
+            if *visited >= most {
+                close.next = node.id();
+                is_complete = false;
+                break;
+            }
+            let path = node.path();
+            *visited += delete_cost(&path);
+            if self.outstanding.delete_unrecorded(&path, node.digest()) {
+                *parents.entry(node.parent()).or_default() += 1;
+                close.unrecorded += 1;
+                close.list(path);
+            }
+        }
+        for (parent, deleted) in parents {
+            self.record_deleted_children(&tree.view(parent).path(), deleted);
+        }
+        is_complete
+    }
+
+    /// Records that these znodes are deleted. A parent is changed once for each run of its children.
+    fn record_deletes(&mut self, paths: &BTreeSet<String>) {
+        let tree = &self.store.tree;
+        let mut paths = paths.iter().peekable();
+        while let Some(first) = paths.next() {
+            let parent_path = parent_of(first).expect("an ephemeral has a valid path");
+            let mut deleted = 0;
+            let mut next = Some(first);
+            while let Some(path) = next {
+                let at = self.outstanding.spot(path);
+                if let Some(digest) = self.outstanding.digest_at(tree, path, at) {
+                    self.outstanding.put(self.zxid, path, at, digest, None, None);
+                    deleted += 1;
+                }
+                next = paths.next_if(|path| parent_of(path) == Ok(parent_path));
+            }
+            self.record_deleted_children(parent_path, deleted);
+        }
+    }
+
+    fn record_deleted_children(&mut self, parent_path: &str, deleted: i64) {
+        let from = self.outstanding.spot(parent_path);
+        let parent = self.outstanding.get(&self.store.tree, parent_path, from).map(Cow::into_owned);
+        if let (Ok(parent), true) = (parent, deleted > 0) {
+            let (stat, before) = (parent.stat, parent.digest);
+            let mut after = parent.with_stat(StatPersisted { pzxid: stat.pzxid.max(self.zxid.0), ..stat });
+            after.children -= deleted;
+            self.outstanding.put(self.zxid, parent_path, from, before, Some(after), None);
+        }
+    }
+}

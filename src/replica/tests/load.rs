@@ -1,0 +1,143 @@
+//! Every kind of work makes progress, and steps and memory stay bounded, while clients keep the node busy.
+
+use super::*;
+use crate::auth::DigestAlgorithm;
+use crate::limits::{REAPED_UNDER_WAY, STEP_WORK};
+use std::time::Duration;
+
+const PARTS: usize = 20;
+
+fn sets_of_root() -> Request<'static> {
+    Request::Multi(vec![MultiOp { op: OpCode::SetData, request: set("/", b"x") }; PARTS])
+}
+
+/// Takes a turn every 10 ms for 10 s. Each client sends its request again as soon as it has the reply.
+fn keep_busy(w: &mut World, op: OpCode, request: &Request<'_>, mut check: impl FnMut(&World)) {
+    let clients: Vec<_> = (0..4).map(|_| w.connect()).collect();
+    for _ in 0..1000 {
+        for conn in clients.iter().filter(|conn| conn.in_flight() == 0) {
+            w.frames(conn);
+            w.send(conn, 1, op, request);
+        }
+        w.now.mono = w.now.mono + Duration::from_millis(10);
+        w.now.wall_ms += 10;
+        w.node.handle_timeout(w.now);
+        w.sync();
+        check(w);
+    }
+}
+
+#[test]
+fn sessions_and_ttl_nodes_expire_under_load() {
+    let reads =
+        Request::MultiRead(vec![MultiOp { op: OpCode::GetData, request: get("/", false) }; 4 * PARTS]);
+    for (op, request) in [(OpCode::Multi, sets_of_root()), (OpCode::MultiRead, reads)] {
+        let mut w = World::new(|config| {
+            config.parts_at_once = 4;
+            config.container_interval = Duration::from_secs(1);
+            config.container_spacing = Duration::ZERO;
+        });
+        let silent = w.connect();
+        let empty = w.shared.store().tree.node_count();
+        for n in 0..PARTS {
+            w.create(&silent, &format!("/e{n}"), 1);
+        }
+        for n in 0..2 * REAPED_UNDER_WAY {
+            let kind = CreateKind::Ttl(50);
+            let path = format!("/t{n}").into();
+            w.ask(
+                &silent,
+                kind.op(),
+                &Request::Create { kind, path, data: None, acl: vec![Acl::open()], flags: 5 },
+            );
+        }
+        keep_busy(&mut w, op, &request, |_| {});
+        assert_eq!(w.shared.store().tree.node_count(), empty, "{op:?}");
+    }
+}
+
+#[test]
+fn long_multis_in_a_row_do_not_accumulate_applied_changes() {
+    let mut w = World::new(|config| config.parts_at_once = 2);
+    let conn = w.connect();
+    // All of them wait, so each one is opened in the turn that proposes the one before.
+    (0..100).for_each(|xid| _ = w.send(&conn, xid, OpCode::Multi, &sets_of_root()));
+    let mut most = 0;
+    while conn.in_flight() > 0 {
+        w.node.handle_timeout(w.now);
+        w.sync();
+        w.node.finish(w.now);
+        most = most.max(w.node.outstanding_changes());
+    }
+    assert!(most <= 3 * PARTS, "{most}");
+}
+
+/// Znodes that each have a long ACL of their own, which allows a client that it also returns.
+fn with_long_acls(paths: &[String]) -> (World, Arc<Conn>) {
+    let mut w = World::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1));
+    let conn = w.connect();
+    for path in paths {
+        let strangers = (0..8000).map(|n| Id::new("digest", format!("{path}{n}:x")));
+        let ids = strangers.chain([Id::new("ip", "127.0.0.1")]);
+        let acl = ids.map(|id| Acl { perms: perms::ALL, id }).collect();
+        let request =
+            Request::Create { kind: CreateKind::Create, path: path.into(), data: None, acl, flags: 0 };
+        assert_eq!(w.ask(&conn, OpCode::Create, &request).0.err, 0);
+    }
+    (w, conn)
+}
+
+#[test]
+fn checks_of_long_acls_end_a_step_and_are_not_repeated() {
+    let paths: Vec<String> = (0..10).map(|n| format!("/a{n}")).collect();
+    let (mut w, conn) = with_long_acls(&paths);
+    let each = || paths.iter().cycle().take(500);
+    let check = |path: &String| Request::Check { path: path.clone().into(), version: -1 };
+    let checks = each().map(|path| MultiOp { op: OpCode::Check, request: check(path) }).collect();
+    let reads = each().map(|path| MultiOp { op: OpCode::GetData, request: get(path, false) }).collect();
+    for (op, request) in
+        [(OpCode::Multi, Request::Multi(checks)), (OpCode::MultiRead, Request::MultiRead(reads))]
+    {
+        w.send(&conn, 1, op, &request);
+        let steps = w.work_off();
+        assert!((4..=7).contains(&steps), "{op:?}: two lists a step, each once: {steps}");
+        assert_eq!(headers(&w.frames(&conn)), [(1, 0)]);
+    }
+}
+
+#[test]
+fn checks_of_long_acls_count_for_queued_reads_and_for_notifications() {
+    let (mut w, conn) = with_long_acls(&["/a".to_owned()]);
+    let watchers: Vec<_> = (0..30).map(|_| w.connect()).collect();
+    watchers.iter().for_each(|watcher| _ = w.ask(watcher, OpCode::GetData, &get("/a", true)));
+    w.send(&conn, 1, OpCode::SetData, &set("/a", b"x"));
+    (0..30).for_each(|n| _ = w.send(&conn, 2 + n, OpCode::GetData, &get("/a", false)));
+    let (mut events, mut replies) = (0, 0);
+    while conn.in_flight() > 0 {
+        w.sync();
+        let new_events: usize = watchers.iter().map(|watcher| w.frames(watcher).len()).sum();
+        let new_replies = w.frames(&conn).len();
+        assert!(new_events <= 10 && new_replies as u64 <= 1 + STEP_WORK / 500, "{new_events} {new_replies}");
+        events += new_events;
+        replies += new_replies;
+        w.node.handle_timeout(w.now);
+    }
+    assert_eq!((events, replies + w.frames(&conn).len()), (30, 31));
+}
+
+#[test]
+fn an_answer_with_few_but_long_names_is_built_in_steps() {
+    let mut w = World::new(|config| config.parts_at_once = 10);
+    let conn = w.connect();
+    for n in 0..4 {
+        assert_eq!(w.create(&conn, &format!("/{n}{}", "e".repeat(30_000)), 1), 0);
+    }
+    let list = Request::GetChildren { path: "/".into(), watch: false, with_stat: false };
+    let lists = Request::MultiRead(vec![MultiOp { op: OpCode::GetChildren, request: list }]);
+    let ephemerals = Request::GetEphemerals { prefix: "/".into() };
+    for (op, request) in [(OpCode::MultiRead, lists), (OpCode::GetEphemerals, ephemerals)] {
+        w.send(&conn, 1, op, &request);
+        assert!(w.work_off() >= 4, "{op:?}");
+        assert!(w.frames(&conn).pop().expect("a reply").len() > 120_000);
+    }
+}
