@@ -3,7 +3,7 @@
 use crate::faults::{Fault, What};
 use crate::heap::{MS, SECOND};
 use crate::outcome::Summary;
-use crate::plan::Plan;
+use crate::plan::{Load, Plan};
 use crate::runs::run;
 
 /// A crowd of sessions ends together, and nothing else goes wrong.
@@ -47,6 +47,38 @@ pub fn large_tables_and_a_lost_leader(plan: &mut Plan) {
     plan.faults = Some(vec![Fault { at: 21_900 * MS, lasts: 3 * SECOND, what: What::CrashLeader }]);
 }
 
+/// Three voters without faults, and clients with long requests. Each part of a multi is a step that takes time.
+fn with_load(plan: &mut Plan, load: Load) {
+    crowds(plan);
+    let shape = &mut plan.shape;
+    (shape.voters, shape.observers, shape.crowd, shape.local, shape.read_only) = (3, 0, 0, false, false);
+    (shape.load, shape.small_steps) = (Some(load), true);
+}
+
+pub fn closed_loop(plan: &mut Plan) {
+    with_load(plan, Load::ClosedLoop);
+}
+
+pub fn large_close(plan: &mut Plan) {
+    with_load(plan, Load::LargeClose);
+}
+
+pub fn long_acl(plan: &mut Plan) {
+    with_load(plan, Load::LongAcl);
+    plan.shape.small_steps = false;
+}
+
+pub fn sequence_overflow(plan: &mut Plan) {
+    with_load(plan, Load::SequenceOverflow);
+}
+
+/// The seed decides at which step of the close the leader dies.
+fn large_close_and_a_lost_leader(plan: &mut Plan) {
+    large_close(plan);
+    let at = 22 * SECOND + plan.seed * 25 * MS;
+    plan.faults = Some(vec![Fault { at, lasts: 3 * SECOND, what: What::CrashLeader }]);
+}
+
 fn summary_of(seed: u64, shape: fn(&mut Plan)) -> Summary {
     let mut plan = Plan::of(seed);
     shape(&mut plan);
@@ -64,7 +96,7 @@ fn a_crowd_of_sessions_ends_without_an_election() {
 
 /// In even seeds its client closes it, in odd ones it expires.
 #[test]
-fn a_session_with_many_ephemerals_ends_in_portions() {
+fn a_session_with_many_ephemerals_ends_in_bounded_steps() {
     for seed in 0..2 {
         let summary = summary_of(seed, large_session);
         assert!(summary.leaders == 1 && summary.expired > seed, "{summary:?}");
@@ -92,4 +124,30 @@ fn a_long_multi_is_admitted_and_applied_in_bounded_steps() {
 fn large_tables_are_gone_through_in_bounded_steps() {
     assert_eq!(summary_of(0, large_tables).leaders, 1);
     assert_eq!(summary_of(0, large_tables_and_a_lost_leader).leaders, 2);
+}
+
+#[test]
+fn expiry_makes_progress_and_memory_stays_bounded_under_load() {
+    for seed in 0..3 {
+        let summary = summary_of(seed, closed_loop);
+        assert!(summary.leaders == 1 && summary.longest_wait_ms < 2000, "seed {seed}: {summary:?}");
+    }
+}
+
+#[test]
+fn a_large_close_keeps_its_place_and_is_atomic_when_the_leader_dies() {
+    assert_eq!(summary_of(0, large_close).leaders, 1);
+    for seed in 0..10 {
+        assert!(summary_of(seed, large_close_and_a_lost_leader).leaders >= 2, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_multi_against_a_long_acl_is_admitted_in_bounded_steps() {
+    assert_eq!(summary_of(0, long_acl).leaders, 1);
+}
+
+#[test]
+fn a_multi_of_create2_crosses_the_overflow_of_the_sequence_counter() {
+    assert_eq!(summary_of(0, sequence_overflow).leaders, 1);
 }

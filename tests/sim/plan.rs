@@ -12,6 +12,19 @@ use oxkeeper::driver::Spread;
 use oxkeeper::zab::leader::Pace;
 use std::collections::BTreeSet;
 
+/// Requests that take several steps (`world/load.rs`).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Load {
+    /// Closed-loop clients send long multis to the leader, while a large session and a container expire.
+    ClosedLoop,
+    /// A follower's client closes a large session between two writes of another client.
+    LargeClose,
+    /// A multi checks a long ACL many times.
+    LongAcl,
+    /// A follower's client sends a multi of sequential `create2` that crosses the overflow of the parent's counter.
+    SequenceOverflow,
+}
+
 /// The shape of the world.
 #[derive(Clone, Debug)]
 pub struct Shape {
@@ -58,7 +71,7 @@ pub struct Shape {
     pub linear: bool,
     /// Sessions with ephemerals that begin together and fall silent together, beside the clients.
     pub crowd: usize,
-    /// Has its first session more ephemerals than one transaction may take away?
+    /// Has its first session more ephemerals than one step may delete?
     pub large_session: bool,
     /// Does its first session make more children, containers, ACLs, watches and log than one step may go through?
     pub large_tables: bool,
@@ -66,6 +79,8 @@ pub struct Shape {
     pub fan_out: bool,
     /// Does its first session send a multi with more parts than one step may take?
     pub long_multi: bool,
+    /// What a group of additional clients does with long requests.
+    pub load: Option<Load>,
     /// Is each notification and each part of a multi a step of its own, as thousands of them are in production?
     pub small_steps: bool,
     /// Does a follower take commits that arrive together at once, as the server does where they are in one read?
@@ -111,6 +126,7 @@ impl Shape {
             large_tables: false,
             fan_out: false,
             long_multi: false,
+            load: None,
             small_steps: seed % 9 == 5,
             commit_batches: seed % 10 == 8,
         }

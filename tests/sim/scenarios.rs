@@ -7,7 +7,8 @@
 //! * Every defect stands in `types::mutant::ALL`.
 
 use crate::crowds::{
-    crowds, fan_out, large_session, large_tables, large_tables_and_a_lost_leader, long_multi,
+    closed_loop, crowds, fan_out, large_close, large_session, large_tables, large_tables_and_a_lost_leader,
+    long_acl, long_multi, sequence_overflow,
 };
 use crate::heap::{MS, SECOND};
 use crate::last_copy::{emptied_majority, growth, lost_log_disk, old_damage};
@@ -237,7 +238,7 @@ pub const ALL: &[Scenario] = &[
         "ZOOKEEPER-1319: what comes between NEWLEADER and UPTODATE is not logged",
         "unlogged-before-uptodate",
         &["I6"],
-        0,
+        11,
     ),
     row("ZOOKEEPER-4925: what is committed while joining is missing in memory", "window-hole", HISTORY, 63),
     row("ZOOKEEPER-2846: a DIFF begins too late", "diff-starts-late", HISTORY, 2),
@@ -365,6 +366,21 @@ pub const ALL: &[Scenario] = &[
     .shaped(crowds),
     row("a session with many ephemerals ends in one step", "large-session-ends-at-once", &["I15"], 0)
         .shaped(large_session),
+    row(
+        "a session can be resumed with only some of its ephemerals",
+        "close-in-two-transactions",
+        &["I10"],
+        0,
+    )
+    .shaped(large_close),
+    row("later requests of a learner overtake a large close", "close-overtaken", &["I11"], 0)
+        .shaped(large_close),
+    row("a session never expires while clients keep the leader busy", "expiry-waits-for-idle", &["I15"], 0)
+        .shaped(closed_loop),
+    row("long multis in a row grow the memory of the leader", "applied-changes-pile-up", &["I15"], 0)
+        .shaped(closed_loop),
+    row("one step checks a long ACL for every part of a multi", "acl-checks-unbounded", &["I15"], 0)
+        .shaped(long_acl),
     row("a long list of children is made under one hold of the tree", "listing-at-once", &["I15"], 0)
         .shaped(large_tables),
     row("all watches of a closed connection are freed in one step", "watches-go-at-once", &["I15"], 0)
@@ -421,5 +437,9 @@ pub const ALL: &[Scenario] = &[
     row("watches that are set again miss what changed", "set-watches-silent", &["I13"], 0),
     row("ZOOKEEPER-3145: watchers are not told", "event-lost", &["I13"], 0),
     row("a one-shot watch fires twice", "one-shot-stays", &["I13"], 0),
+    row("a multi is logged in a form that ZooKeeper 3.6 skips", "create2-logged-in-multi", &["I9"], 0)
+        .shaped(sequence_overflow),
+    row("a multi fails at the overflow of the sequence counter", "sequence-stops-in-multi", &["I15"], 0)
+        .shaped(sequence_overflow),
     row("a failed multi applies its first parts", "multi-partial", &["I9", "I12"], 0),
 ];

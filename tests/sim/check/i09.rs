@@ -1,7 +1,8 @@
-//! I9: same zxid, same digest, on every member.
+//! I9: same zxid, same digest, on every member, also on one that runs an old version of ZooKeeper.
 
 use super::{Check, Seen, View};
 use crate::book::id;
+use oxkeeper::txn::{decode, kind};
 
 pub struct SameDigest;
 
@@ -23,6 +24,16 @@ impl Check for SameDigest {
                         ))
                     }
                     _ => Ok(()),
+                }
+            }
+            Seen::Appended { who, zxid, .. } => {
+                let entry = view.book.pages[*who].log.last().filter(|entry| entry.zxid == *zxid);
+                let record = entry.and_then(|entry| decode(&entry.bytes).ok());
+                match record.filter(|record| !record.txn.parts_of_kind(kind::CREATE2).is_empty()) {
+                    Some(record) => {
+                        Err(format!("ZooKeeper 3.6 would skip the create2 in {}", record.header.zxid))
+                    }
+                    None => Ok(()),
                 }
             }
             Seen::Recovered { who, differences, .. } if *differences > 0 => {

@@ -126,6 +126,13 @@ impl Sessions {
             match known.record.txn {
                 Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Error { .. } => {}
                 Txn::Multi(ref parts) if parts.iter().any(|p| matches!(p.txn, Txn::Error { .. })) => {}
+                // A client's request has an xid, so this is the leader's own.
+                Txn::Delete { .. } | Txn::Multi(_) if session != 0 && header.cxid == 0 => {
+                    return Err(format!(
+                        "session {session:x} loses ephemerals at {}, apart from its close",
+                        header.zxid
+                    ));
+                }
                 _ if session != 0
                     && view.history.closed.get(&session).is_some_and(|c| *c < header.zxid.0) =>
                 {

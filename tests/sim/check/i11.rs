@@ -1,13 +1,16 @@
 //! I11: answers come in the order of requests, and a client's zxid never goes back; what a session
-//! asked later is never overtaken by what it asked earlier elsewhere.
+//! asked later is never overtaken by what it asked earlier elsewhere. The requests that a learner forwards become
+//! history in the order in which it sent them.
 
 use super::{Check, Seen, View};
 use crate::book::id;
 use crate::history::z;
+use crate::net::Who;
 use oxkeeper::error::Code;
+use oxkeeper::peer::{Forwarded, PacketKind};
 use oxkeeper::proto::xid;
-use oxkeeper::txn::Txn;
-use std::collections::HashMap;
+use oxkeeper::txn::{Txn, TxnHeader};
+use std::collections::{BTreeMap, HashMap};
 
 #[derive(Default)]
 pub struct ClientOrder {
@@ -15,6 +18,17 @@ pub struct ClientOrder {
     last: HashMap<i64, i32>,
     /// Up to here the history was looked at.
     place: usize,
+    /// What each learner has forwarded in its present role.
+    forwarded: BTreeMap<Who, ForwardedRequests>,
+}
+
+#[derive(Default)]
+struct ForwardedRequests {
+    /// The position of each request on the link, by session and xid.
+    positions: HashMap<(i64, i32), usize>,
+    sent: usize,
+    /// The position of the last request that became history.
+    committed: usize,
 }
 
 impl Check for ClientOrder {
@@ -25,6 +39,18 @@ impl Check for ClientOrder {
     fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
         match seen {
             Seen::Delivered { .. } => self.history(view),
+            Seen::Role { who, .. } => {
+                self.forwarded.remove(who);
+                Ok(())
+            }
+            Seen::Sent { who, packet, .. } if packet.kind == PacketKind::Request => {
+                if let Some(Ok(request)) = packet.data.as_ref().map(Forwarded::decode) {
+                    let link = self.forwarded.entry(*who).or_default();
+                    link.sent += 1;
+                    link.positions.insert((request.session.0, request.cxid), link.sent);
+                }
+                Ok(())
+            }
             Seen::Replied { client, sent, header, who, .. } => {
                 if sent.xid != header.xid {
                     let (want, got) = (sent.xid, header.xid);
@@ -59,6 +85,17 @@ impl Check for ClientOrder {
 }
 
 impl ClientOrder {
+    fn link_order(&mut self, header: &TxnHeader) -> Result<(), String> {
+        for (who, link) in &mut self.forwarded {
+            if let Some(position) = link.positions.remove(&(header.client_id, header.cxid))
+                && position < std::mem::replace(&mut link.committed, position)
+            {
+                return Err(format!("{} was overtaken by a later request of {}", header.zxid, id(*who)));
+            }
+        }
+        Ok(())
+    }
+
     fn history(&mut self, view: &View<'_>) -> Result<(), String> {
         while let Some(known) = view.history.known.get(self.place) {
             self.place += 1;
@@ -66,6 +103,7 @@ impl ClientOrder {
             if header.client_id == 0 || header.cxid <= 0 || is_refused(&known.record.txn) {
                 continue;
             }
+            self.link_order(&header)?;
             let before = self.last.insert(header.client_id, header.cxid);
             if let Some(before) = before.filter(|b| *b >= header.cxid) {
                 let (session, xid) = (header.client_id, header.cxid);

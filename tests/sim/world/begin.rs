@@ -2,13 +2,12 @@
 //!
 //! # Invariants
 //!
-//! * The history's first entry stands for the snapshot: it changes nothing and has its zxid.
+//! * The history's first entry stands for the snapshot: it has its zxid, and makes its tree from an empty one.
 
 use super::World;
 use crate::history;
 use bytes::Bytes;
 use oxkeeper::disk::Disk;
-use oxkeeper::replica::Rebuild;
 use oxkeeper::storage::SnapshotWriter;
 use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
 use oxkeeper::types::Zxid;
@@ -17,7 +16,12 @@ impl World {
     /// The first `members` begin with an empty tree after `zxid`.
     pub(super) fn begin_at(&mut self, zxid: Zxid, members: usize) {
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: 0, kind: kind::ERROR };
-        let record = Record { header, txn: Txn::Error { err: 0 }, digest: None };
+        self.begin_with(Record { header, txn: Txn::Error { err: 0 }, digest: None }, members);
+    }
+
+    /// The first `members` begin with the tree that this one transaction makes.
+    pub(super) fn begin_with(&mut self, record: Record, members: usize) {
+        let zxid = record.header.zxid;
         let bytes = Bytes::from(record.to_bytes());
         let mut log = history::Log::new();
         history::push(&mut log, zxid.0, bytes);
@@ -38,7 +42,12 @@ impl World {
         for folder in dir.ancestors() {
             let _durable = disk.sync_dir(folder).expect("a disk in memory");
         }
-        let (head, nodes, _) = Rebuild::new(self.replica.tree).fresh();
+        let tree = &mut self.history.tree;
+        let mut cursor = tree.begin_snapshot();
+        let (mut head, mut nodes) = (Vec::new(), Vec::new());
+        cursor.encode_head(&[], &mut head);
+        while tree.snapshot_chunk(&mut cursor, usize::MAX, &mut nodes) {}
+        tree.end_snapshot(cursor);
         let writer = SnapshotWriter::begin(disk, &dir, zxid, &head, self.rules.compression);
         let mut writer = writer.expect("a disk in memory");
         writer.chunk(&nodes).expect("a disk in memory");

@@ -79,23 +79,29 @@ impl World {
     fn crowd_connects(&mut self) {
         let Some(who) = self.member_of_crowd() else { return };
         (self.crowd.who, self.crowd.life) = (who, self.machines[who].life);
+        for n in 0..self.plan.shape.crowd {
+            let conn = self.connect_directly(who, n, 4000);
+            self.crowd.conns.push(conn);
+        }
+    }
+
+    /// Asks a member for a new session, without the simulated network.
+    pub(super) fn connect_directly(&mut self, who: usize, number: usize, timeout: i32) -> Arc<Conn> {
         let peer = "10.2.0.1:5000".parse().expect("an address");
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
-            timeout: 4000,
+            timeout,
             session_id: 0,
             password: vec![0; 16],
             read_only: None,
         };
         let mut frame = Vec::new();
         request.encode(&mut frame);
-        for n in 0..self.plan.shape.crowd {
-            let now = self.now(who);
-            let conn = Conn::new(ConnId(u64::MAX / 2 + n as u64), peer, false, now, Arc::new(NoWake));
-            self.crowd.conns.push(conn.clone());
-            self.crowd_sends(&conn, &frame[4..]);
-        }
+        let conn =
+            Conn::new(ConnId(u64::MAX / 2 + number as u64), peer, false, self.now(who), Arc::new(NoWake));
+        self.send_directly(who, &conn, &frame[4..]);
+        conn
     }
 
     fn crowd_creates(&mut self) {
@@ -179,7 +185,10 @@ impl World {
     }
 
     fn crowd_sends(&mut self, conn: &Arc<Conn>, body: &[u8]) {
-        let who = self.crowd.who;
+        self.send_directly(self.crowd.who, conn, body);
+    }
+
+    pub(super) fn send_directly(&mut self, who: usize, conn: &Arc<Conn>, body: &[u8]) {
         let now = self.now(who);
         let Some(shared) = self.machines[who].process.as_ref().map(|p| p.shared.clone()) else { return };
         while !prepare(&shared, conn, body) {
@@ -199,7 +208,7 @@ impl World {
 }
 
 /// A request for so many ephemerals whose paths begin so.
-fn creates(xid: i32, path: &str, count: usize) -> Vec<u8> {
+pub fn creates(xid: i32, path: &str, count: usize) -> Vec<u8> {
     let create = |i: usize| {
         let request = Request::Create {
             kind: CreateKind::Create,
@@ -214,7 +223,7 @@ fn creates(xid: i32, path: &str, count: usize) -> Vec<u8> {
 }
 
 /// A request for containers, each with an ACL of its own.
-fn containers(xid: i32, paths: impl IntoIterator<Item = String>) -> Vec<u8> {
+pub fn containers(xid: i32, paths: impl IntoIterator<Item = String>) -> Vec<u8> {
     let create = |path: String| {
         let own = Acl { id: Id::new("digest", format!("{path}:x")), ..Acl::open() };
         let request = Request::Create {
@@ -229,7 +238,7 @@ fn containers(xid: i32, paths: impl IntoIterator<Item = String>) -> Vec<u8> {
     frame(xid, OpCode::Multi, &Request::Multi(paths.into_iter().map(create).collect()))
 }
 
-fn frame(xid: i32, op: OpCode, request: &Request<'_>) -> Vec<u8> {
+pub fn frame(xid: i32, op: OpCode, request: &Request<'_>) -> Vec<u8> {
     let mut body = Vec::new();
     let mut w = Writer::new(&mut body);
     w.i32(xid);

@@ -320,6 +320,10 @@ impl World {
     pub(super) fn timer(&mut self, who: Who) {
         let now = self.now(who);
         let Some(p) = &mut self.machines[who].process else { return };
+        // A superseded timer would add a step that takes no time, and a member under load would never be busy.
+        if self.plan.shape.load.is_some() && self.heap.now() < p.timer {
+            return;
+        }
         p.timer = Time::MAX;
         if p.member.poll_timeout() <= now.mono {
             p.member.timeout(now);

@@ -13,6 +13,7 @@ mod disks;
 mod injected;
 mod links;
 mod live;
+mod load;
 mod members;
 mod sites;
 mod wires;
@@ -25,7 +26,7 @@ use crate::heap::{Heap, MS, SECOND, Time};
 use crate::history::{Delivered, Entry, History};
 use crate::net::{Net, Who};
 use crate::outcome::Summary;
-use crate::plan::Plan;
+use crate::plan::{Load, Plan};
 use members::Machine;
 use oxkeeper::config::Settings;
 use oxkeeper::config::quorum::{Ensemble, Member as Line, MemberAddress, MemberKind as Part};
@@ -83,6 +84,8 @@ pub enum Event {
     Client { number: usize },
     /// The crowd does its next thing.
     Crowd,
+    /// The clients with long requests do their next thing.
+    Load,
     /// A client's frame arrives; `None`: its connection ended.
     Frame { wire: u64, body: Option<Vec<u8>> },
     /// A server's frames arrive. `last`: where its tree ended.
@@ -127,6 +130,7 @@ pub struct World {
     wires: BTreeMap<u64, Wire>,
     next_wire: u64,
     crowd: crowd::Crowd,
+    load: load::LoadClients,
     promotion: Option<sites::Promoting>,
     /// The network between clients and members, and the clients' dice.
     outside: Spread,
@@ -195,6 +199,10 @@ impl World {
         if plan.shape.small_steps {
             (replica.events_at_once, replica.parts_at_once) = (1, 1);
         }
+        if let Some(load) = plan.shape.load {
+            replica.container_interval = std::time::Duration::from_secs(2);
+            replica.providers.skip_acl = load != Load::LongAcl;
+        }
         if plan.shape.large_tables {
             replica.container_interval = std::time::Duration::from_secs(10);
         }
@@ -216,6 +224,7 @@ impl World {
             wires: BTreeMap::new(),
             next_wire: 0,
             crowd: crowd::Crowd::default(),
+            load: load::LoadClients::default(),
             promotion: None,
             outside: Spread::new(seed()),
             book: Book::new(members, ensemble, replica.epoch_end),
@@ -245,6 +254,8 @@ impl World {
         }
         if let Some(left) = left {
             world.begin_at(Zxid::new(1, u32::MAX - 1 - left), members);
+        } else if world.plan.shape.load == Some(Load::SequenceOverflow) {
+            world.begin_with(load::nearly_used_up_counter(), members);
         }
         if world.plan.shape.grows {
             world.begin_at(Zxid::new(0, 5), 1);
@@ -268,6 +279,9 @@ impl World {
         self.heap.after(TICK, Event::Tick);
         if self.plan.shape.crowd > 0 {
             self.heap.at(crowd::BEGINS, Event::Crowd);
+        }
+        if self.plan.shape.load.is_some() {
+            self.heap.at(crowd::BEGINS, Event::Load);
         }
         self.until(self.plan.length);
         self.finish_promotion();
@@ -330,6 +344,7 @@ impl World {
             Event::Worked { who, life } if self.alive(who, life) => self.drain(who),
             Event::Client { number } => self.client(number),
             Event::Crowd => self.crowd(),
+            Event::Load => self.load(),
             Event::Operator => self.operate(),
             Event::Frame { wire, body } => self.frame(wire, body),
             Event::Frames { wire, bytes, close, last } => self.frames(wire, &bytes, close, last),
