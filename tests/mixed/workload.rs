@@ -4,7 +4,6 @@
 //! advance. A member that hangs, reorders replies, or skips or repeats a write fails the cell.
 
 use oxkeeper::error::Code;
-use oxkeeper::limits::EPHEMERALS_AT_ONCE;
 use oxkeeper::proto::{CreateKind, OpCode, Request, write_multi_end, write_multi_header};
 use oxkeeper::types::Acl;
 
@@ -239,7 +238,8 @@ impl<'a> Client<'a> {
         self.session.send(OpCode::Create, &create(&parent, PERSISTENT), OK)?;
         let parts: Vec<_> =
             (0..100).map(|_| (OpCode::Create, create(&child, EPHEMERAL | SEQUENTIAL))).collect();
-        for _ in 0..=2 * EPHEMERALS_AT_ONCE / parts.len() {
+        // Enough ephemerals for the close to take several steps.
+        for _ in 0..=2_000 / parts.len() {
             self.session.send_record(OpCode::Multi, &multi(&parts), OK)?;
         }
         self.replace_session()?;
