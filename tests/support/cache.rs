@@ -66,6 +66,7 @@ pub fn kazoo_source() -> Result<PathBuf, String> {
     let entries = fs::read_dir(root()).map_err(|_| why_not("kazoo"))?;
     entries
         .flatten()
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with("kazoo-"))
         .map(|entry| entry.path())
         .find(|path| path.join("kazoo/tests").is_dir())
         .ok_or_else(|| why_not("kazoo"))
