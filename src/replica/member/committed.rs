@@ -12,26 +12,24 @@
 //!
 //! Neither reveals a foreign history that had already passed the learner's zxid at its last election.
 
-use super::warning::{Refusal, Warning};
-use super::{Member, MemberOutput, Phase, RoleEnd};
+use super::warning::Refusal;
 use crate::limits::COMMIT_RECORD_MS;
-use crate::peer::{Notification, Packet, PacketKind, PeerState};
-use crate::replica::DiskOp;
-use crate::types::{Instant, Now, ServerId, Zxid};
+use crate::peer::{Notification, PeerState};
+use crate::types::{Instant, ServerId, Zxid};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// What a learner knows of a leader when the synchronization begins.
 #[derive(Clone, Copy, Debug)]
-struct Offer {
-    leader: ServerId,
-    epoch: u32,
+pub(super) struct Offer {
+    pub leader: ServerId,
+    pub epoch: u32,
     /// The zxid of a TRUNC or SNAP from the leader itself. A follower that relays may lag, so its zxid proves nothing.
-    ends_at: Option<Zxid>,
+    pub ends_at: Option<Zxid>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Judgement {
+pub(super) enum Judgement {
     Follow,
     /// The leader lacks committed transactions because an operator restored a backup.
     Restored,
@@ -60,6 +58,45 @@ impl Committed {
         Committed { upto, ..Committed::default() }
     }
 
+    pub fn upto(&self) -> Zxid {
+        self.upto
+    }
+
+    /// Raises the bound while the member serves under `source`, a leader and its epoch.
+    pub fn raise(&mut self, upto: Zxid, source: (ServerId, u32)) {
+        self.source = Some(source);
+        // The first zxid of an epoch is no transaction: a leader with the same history may end before it.
+        if upto.counter() != 0 {
+            self.upto = self.upto.max(upto);
+        }
+    }
+
+    /// The bound, if it has changed and it is time to write it to disk again.
+    pub fn take_due_record(&mut self, now: Instant) -> Option<Zxid> {
+        let (recorded, due) = self.recorded;
+        if self.upto == recorded || now < due {
+            return None;
+        }
+        self.recorded = (self.upto, now + Duration::from_millis(COMMIT_RECORD_MS));
+        Some(self.upto)
+    }
+
+    /// The log is about to be cut back to `kept_upto`, or replaced by a snapshot if that is `None`.
+    pub fn history_replaced(&mut self, kept_upto: Option<Zxid>) {
+        // Whatever replaces the history may be another branch of it.
+        if kept_upto.is_none_or(|kept_upto| kept_upto < self.upto) {
+            self.upto = Zxid::ZERO;
+        }
+        self.recorded.0 = Zxid::ZERO;
+    }
+
+    /// Records a refusal. Returns true if it is the first since the member last adopted an epoch.
+    pub fn refuse(&mut self, refusal: Refusal) -> bool {
+        let is_first = self.refusal.is_none();
+        self.refusal.get_or_insert(refusal);
+        is_first
+    }
+
     pub fn is_refusing(&self) -> bool {
         self.refusal.is_some()
     }
@@ -77,7 +114,7 @@ impl Committed {
     }
 
     /// `current` is this member's `currentEpoch`.
-    fn judge(&self, offer: Offer, current: u32) -> Judgement {
+    pub fn judge(&self, offer: Offer, current: u32) -> Judgement {
         // A ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may lag behind what
         // it has told this member itself.
         if self.source == Some((offer.leader, offer.epoch)) {
@@ -103,90 +140,6 @@ impl Committed {
             false if is_restored && self.refusal.is_none() => Judgement::Restored,
             false => Judgement::Refuse,
         }
-    }
-}
-
-impl Member {
-    /// Raises the bound while the member serves, and passes it to the disk from time to time.
-    pub(super) fn track_commits(&mut self, now: Now) {
-        let source = match &self.phase {
-            Phase::Leading(leader) if leader.is_serving() => (self.config.me, leader.epoch()),
-            Phase::Learning(learning) if learning.served => (learning.leader, learning.learner.epoch()),
-            _ => return,
-        };
-        let committed = &mut self.committed;
-        committed.source = Some(source);
-        let upto = self.node.committed().min(*self.promises.last.get());
-        // The first zxid of an epoch is no transaction: a leader with the same history may end before it.
-        if upto.counter() != 0 {
-            committed.upto = committed.upto.max(upto);
-        }
-        let (recorded, due) = committed.recorded;
-        if self.config.record_commits && committed.upto != recorded && now.mono >= due {
-            committed.recorded = (committed.upto, now.mono + Duration::from_millis(COMMIT_RECORD_MS));
-            self.outbox.disk(DiskOp::Committed(committed.upto));
-        }
-    }
-
-    /// Checks a packet of the leader before the learner gets it. Returns false if the role has ended over it.
-    pub(super) fn admits(&mut self, packet: &Packet, now: Now) -> bool {
-        let Phase::Learning(learning) = &self.phase else { return true };
-        let ends_at = match packet.kind {
-            PacketKind::Diff => None,
-            PacketKind::Trunc | PacketKind::Snap => {
-                Some(packet.zxid).filter(|_| learning.master == learning.leader)
-            }
-            _ => return true,
-        };
-        let offer = Offer { leader: learning.leader, epoch: learning.learner.epoch(), ends_at };
-        // A promotion gives up writes on purpose. `replace_history` keeps the copy.
-        if self.unadopted_generation().is_some() {
-            return true;
-        }
-        let copy = DiskOp::Copy(*self.promises.last.get());
-        match self.committed.judge(offer, *self.promises.current.get()) {
-            Judgement::Follow => true,
-            Judgement::Restored => {
-                self.outbox.disk(copy);
-                true
-            }
-            Judgement::Refuse => {
-                let refusal =
-                    Refusal { leader: offer.leader, epoch: offer.epoch, committed: self.committed.upto };
-                if self.committed.refusal.is_none() {
-                    self.committed.refusal = Some(refusal);
-                    self.outbox.push(MemberOutput::Warning(Warning::Refused(refusal)));
-                    // After a restart of this member the other history may no longer be recognizable.
-                    self.outbox.disk(copy);
-                }
-                self.end_role(RoleEnd::Refused(refusal), now);
-                false
-            }
-        }
-    }
-
-    /// Has the disk truncate the log or install a snapshot, after saving what may exist nowhere else.
-    pub(super) fn replace_history(&mut self, op: DiskOp) {
-        let last = *self.promises.last.get();
-        let upto = self.committed.upto;
-        let (kept_upto, is_snapshot) = match op {
-            DiskOp::Truncate(to) => (to, false),
-            _ => (upto, true),
-        };
-        if let Some(generation) = self.unadopted_generation().filter(|_| last > Zxid::ZERO) {
-            self.outbox.disk(DiskOp::Preserve(generation));
-        } else if is_snapshot && upto > Zxid::ZERO && *self.promises.current.get() == 0 {
-            // Nothing shows whether the ensemble grew out of this standalone server's data.
-            self.outbox.disk(DiskOp::Copy(last));
-        } else if self.window.end() > kept_upto {
-            self.outbox.disk(DiskOp::KeepTail(self.window.after(kept_upto).cloned().collect()));
-        }
-        // Whatever replaces the history may be another branch of it.
-        if is_snapshot || kept_upto < upto {
-            self.committed.upto = Zxid::ZERO;
-        }
-        self.committed.recorded.0 = Zxid::ZERO;
-        self.outbox.disk(op);
     }
 }
 

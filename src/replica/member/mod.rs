@@ -21,6 +21,7 @@ mod config;
 mod disk;
 mod history;
 mod io;
+mod leader_check;
 mod leading;
 mod learner_state;
 mod learning;
