@@ -129,19 +129,17 @@ fn no_decision_asks_for_the_name_of_an_address() {
 #[test]
 fn ports_are_opened_in_one_place() {
     let all = lines(&[""]);
-    let mut files: Vec<String> = all
-        .iter()
-        .filter(|(_, line)| line.contains("TcpListener") || line.contains("TcpSocket"))
-        .map(|(file, _)| file.strip_prefix(root()).expect("below the root").display().to_string())
-        .collect();
-    files.dedup();
-    files.sort();
-    files.dedup();
-    files.retain(|file| !file.contains("/tests/"));
-    let (members, others): (Vec<_>, Vec<_>) =
-        files.into_iter().partition(|file| file.starts_with("src/net/peering/"));
-    assert_eq!(members, ["src/net/peering/acceptor.rs", "src/net/peering/listen.rs"]);
-    let (http, clients): (Vec<_>, Vec<_>) = others.into_iter().partition(|file| file.contains("/http/"));
-    assert_eq!(http, ["src/net/http/listener.rs"]);
-    assert_eq!(clients, ["src/net/listener.rs", "src/server/clients/ports.rs"]);
+    let files_with = |words: &[&str]| {
+        let found = all.iter().filter(|(_, line)| words.iter().any(|word| line.contains(word)));
+        let relative = |file: &Path| file.strip_prefix(root()).expect("below the root").display().to_string();
+        let mut files: Vec<String> = found.map(|(file, _)| relative(file)).collect();
+        files.retain(|file| !file.contains("/tests/"));
+        files.sort();
+        files.dedup();
+        files
+    };
+    assert_eq!(files_with(&["TcpListener", "TcpSocket"]), ["src/net/sockets.rs"]);
+    // `check` binds to learn which addresses are local, and never listens.
+    let callers = ["src/cli/check/addresses.rs", "src/net/listener.rs", "src/net/peering/listen.rs"];
+    assert_eq!(files_with(&["Sockets::bind("]), callers);
 }
