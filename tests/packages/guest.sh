@@ -2,17 +2,22 @@
 # guest.sh REALM: runs on the machines that machines.sh boots. Installs each package, and uses the service as an
 # operator, a Kerberos client and Prometheus do. It uses nothing that systemd 219 lacks.
 # shellcheck disable=SC2317 # holds and fails call the functions
+export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 work=/test realm=$1
 # shellcheck source=tests/packages/parts.sh
 . /test/parts.sh
 WORDS='conf cons crst dirs dump envi gtmk hash isro mntr ruok srst srvr stat wchc wchp wchs'
 UNITS=/etc/systemd/system
 
-service() { systemctl "$1" "${2:-oxkeeper}" || { journalctl --no-pager -n 12 | tr '\n' '|'; return 1; }; }
+fail_with_journal() { journalctl --no-pager -n 12 | tr '\n' '|'; return 1; }
+service() { systemctl "$1" "${2:-oxkeeper}" || fail_with_journal; }
 property() { systemctl show -p "$1" "${2:-oxkeeper}" | cut -d= -f2; }
 status_has() { grep -E "$1" "/proc/$(property MainPID)/status"; }
 same_process() { [ "$(property MainPID)" = "$pid" ] && [ "$(property ActiveState)" = active ]; }
-stopped_cleanly() { service stop && [ "$(property Result)/$(property ExecMainStatus)" = success/0 ]; }
+stopped_cleanly() {
+    service stop || return 1
+    [ "$(property Result)/$(property ExecMainStatus)" = success/0 ] || fail_with_journal
+}
 eventually() {
     for _ in $(seq 120); do
         "$@" && return
