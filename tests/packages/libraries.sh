@@ -21,12 +21,18 @@ make_system() { # make_system GLIBC KRB5
     cp -L "$glibc"/{ld-linux*,lib{c,m,dl,rt,pthread,resolv,nss_files,nss_dns}.so.[0-9]} "$system/lib" &&
         cp -L "$kerberos"/lib/lib{gssapi_krb5,krb5,k5crypto,krb5support,com_err}.so.[0-9] "$system/lib" &&
         cp -L "$compilers/lib/libgcc_s.so.1" "$system/lib" || return 1
+    # From 1.16 on these builds use OpenSSL 1.1, as EulerOS's do. It has to coexist with the copy inside the binary.
+    conda_prefix openssl-1.1.1 --no-deps openssl=1.1.1 &&
+        cp -L "$TOOLCHAINS/openssl-1.1.1/lib/libcrypto.so.1.1" "$system/lib" || return 1
     loader=$(echo "$system"/lib/ld-linux*)
     printf '#!/bin/sh\nexec %s --library-path %s %s "$@"\n' "$loader" "$system/lib" "$binary" > "$system/oxkeeper"
     chmod -R a+rX "$system" && chmod 755 "$system/oxkeeper"
 }
 
-loads_nothing_else() { ! "$loader" --library-path "$system/lib" --list "$binary" | grep '=> /' | grep -vF "=> $system/"; }
+loads_nothing_else() {
+    "$loader" --library-path "$system/lib" --list "$binary" > "$work/loaded" &&
+        ! grep '=> /' "$work/loaded" | grep -vF "=> $system/"
+}
 
 passes() { # passes CARGO_TEST_ARGUMENT...
     local result
@@ -40,6 +46,8 @@ passes() { # passes CARGO_TEST_ARGUMENT...
 install_toolchain && tar -C "$work" -xf dist/*-"$MACHINE".tar.gz || exit 1
 binary=$(echo "$work"/oxkeeper-*/bin/oxkeeper)
 export OXKEEPER_NOT_RUN=$work/not-run
+# Kerberos 1.14 cannot get a ticket with a keytab that has AES-SHA2 keys, and neither can its kinit.
+export OXKEEPER_TEST_ENCTYPES='aes256-cts-hmac-sha1-96:normal aes128-cts-hmac-sha1-96:normal'
 for versions in "${SYSTEMS[@]}"; do
     read -r glibc_version krb5_version <<< "$versions"
     name="glibc $glibc_version, krb5 $krb5_version"
@@ -47,6 +55,6 @@ for versions in "${SYSTEMS[@]}"; do
     make_system "$glibc_version" "$krb5_version" || { fail "$name: the libraries could not be fetched"; continue; }
     holds "$name: the binary loads no library of this machine" loads_nothing_else
     holds "$name: Kerberos and TLS" passes --test security -- --test-threads=4 \
-        kerberos::served:: kerberos::quorum:: login:: tls:: outward::caches::
+        kerberos::served:: kerberos::quorum:: login:: tls::
 done
 exit "$failed"

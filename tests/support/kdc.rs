@@ -315,13 +315,15 @@ impl Realm {
     }
 
     fn write_kdc_conf(&self) {
+        // A server with an old Kerberos library needs a realm without the newer types.
+        let enctypes = std::env::var("OXKEEPER_TEST_ENCTYPES").unwrap_or_else(|_| ENCTYPES.to_owned());
         let (name, dir) = (&self.name, self.dir.path().display());
         let port = self.kdcs.get(name).copied().unwrap_or_default();
         let text = format!(
             "[kdcdefaults]\n  kdc_listen = 127.0.0.1:{port}\n  kdc_tcp_listen = 127.0.0.1:{port}\n[realms]\n  \
              {name} = {{\n    database_name = {dir}/principal\n    key_stash_file = {dir}/stash\n    \
              acl_file = {dir}/kadm5.acl\n    max_life = 1d\n    max_renewable_life = 2d\n    \
-             supported_enctypes = {ENCTYPES}\n  }}\n[logging]\n  kdc = FILE:{dir}/kdc.log\n  \
+             supported_enctypes = {enctypes}\n  }}\n[logging]\n  kdc = FILE:{dir}/kdc.log\n  \
              default = FILE:{dir}/krb5lib.log\n"
         );
         self.dir.write("kdc.conf", &text);
