@@ -231,7 +231,7 @@ impl<'a> Client<'a> {
         self.session.send(OpCode::Exists, &request, Expect::Code(Code::NoNode.number()))
     }
 
-    /// Closes a session with more ephemerals than our leader deletes in one transaction.
+    /// Closes a session with more ephemerals than our leader deletes in one step.
     fn replace_large_session(&mut self) -> Result<(), String> {
         let parent = format!("{}/large", self.home);
         let child = format!("{parent}/ephemeral-");

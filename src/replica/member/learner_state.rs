@@ -24,7 +24,7 @@ pub(super) struct Learning {
     pub dial_until: Instant,
     /// From this time on a failed dial ends the role.
     pub redial_until: Instant,
-    /// When to dial again; none while a dial or a connection is under way.
+    /// When to dial again; `None` while dialling or connected.
     pub dial_at: Option<Instant>,
 }
 

@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * What cannot be read costs one read: the node refuses it.
-//! * A request costs nothing if it keeps a session alive or ends it, logs somebody in, or brings back the watches of a
+//! * A request costs nothing if it keeps a session alive or ends it, authenticates a client, or restores the watches of a
 //!   client that was connected to another server.
 
 use super::meter::Cost;
