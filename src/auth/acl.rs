@@ -5,7 +5,7 @@
 //! * An empty list on a znode allows everything (ZooKeeper's rule for trees older than ACLs).
 //! * `super` passes every check of a znode's ACL, and nothing else.
 
-use super::{Identities, Providers};
+use super::Providers;
 use crate::limits::{ACL_COMPARED_PAIRWISE, ACL_ENTRIES_A_UNIT, ACL_ID_BYTES_AN_ENTRY};
 use crate::types::{Acl, Id, mutant};
 use std::cell::{Cell, RefCell};
@@ -18,7 +18,7 @@ pub struct Caller<'a> {
     /// The server's schemes.
     pub providers: &'a Providers,
     /// What the connection has proven.
-    pub identities: &'a Identities,
+    pub identities: &'a [Id],
 }
 
 /// Has somebody proven to be a super user?
@@ -194,7 +194,7 @@ mod tests {
     }
 
     fn with<R>(ids: &[(&str, &str)], f: impl FnOnce(Caller<'_>) -> R) -> R {
-        let identities: Identities = ids.iter().map(|(s, i)| Id::new(*s, *i)).collect();
+        let identities: Vec<Id> = ids.iter().map(|(s, i)| Id::new(*s, *i)).collect();
         f(Caller { providers: &providers(), identities: &identities })
     }
 

@@ -7,9 +7,9 @@
 //! * A multi that was done tells each of its parts but checks; one that failed tells itself
 //!   once, with its parts beside (`AuditHelper`).
 
-use super::ask::{Ask, Holder};
 use super::conn::Conn;
-use super::pipeline::{Asked, Origin, Pending, Request, Source};
+use super::read::ask::{Ask, Holder};
+use super::request::{Asked, Origin, Pending, Request, Source};
 use super::shared::Shared;
 use crate::auth::Identities;
 use crate::error::Code;

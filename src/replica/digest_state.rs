@@ -11,8 +11,12 @@
 //! * Learning anew is tried once for a difference that was there from the start: whoever gets the
 //!   same difference again from its leader reports it and serves, as ZooKeeper does.
 
-use crate::txn::Record;
-use crate::types::Zxid;
+use super::observe::Event;
+use super::role::RoleState;
+use super::shared::Shared;
+use super::store::Store;
+use crate::txn::{DIGEST_VERSION, Record};
+use crate::types::{Zxid, mutant};
 use std::fmt::{self, Write as _};
 
 /// The evidence of a difference.
@@ -61,15 +65,39 @@ impl fmt::Display for Divergence {
 /// How far this member's tree is to be trusted.
 #[derive(Debug, Default)]
 pub(super) struct DigestState {
-    pub fuzzy: bool,
+    fuzzy: bool,
     /// The last transaction of a state that was of several moments.
-    pub fuzzy_upto: Zxid,
-    pub agreed: Option<Zxid>,
+    fuzzy_upto: Zxid,
+    agreed: Option<Zxid>,
     relearned: bool,
-    pub lost: Option<Box<Divergence>>,
+    lost: Option<Box<Divergence>>,
 }
 
 impl DigestState {
+    /// Compares the tree with the digest of the transaction that was just applied. Returns false if the node must stop.
+    pub fn verify(&mut self, shared: &Shared, role: &RoleState, store: &Store, record: &Record) -> bool {
+        let Some(d) = record.digest.filter(|d| d.version == DIGEST_VERSION) else { return true };
+        let fuzzy = self.fuzzy || record.header.zxid <= self.fuzzy_upto;
+        if !shared.config.tree.digest || fuzzy {
+            return true;
+        }
+        if self.is_lost() {
+            return false;
+        }
+        let (zxid, found) = (record.header.zxid, store.tree.digest());
+        if found == d.digest {
+            self.agreed = Some(zxid);
+            return true;
+        }
+        shared.note(&Event::DigestMismatch { zxid, expected: d.digest, found });
+        let alone = role.is_standalone() || mutant::on("difference-served");
+        alone || !self.differs(record, d.digest, found)
+    }
+
+    pub fn divergence(&self) -> Option<&Divergence> {
+        self.lost.as_deref()
+    }
+
     /// Did the tree differ?
     pub fn is_lost(&self) -> bool {
         self.lost.is_some()

@@ -1,7 +1,7 @@
 //! What goes into a node, and what became of a connection's frame.
 
 use super::conn::Conn;
-use super::pipeline::Request;
+use super::request::Request;
 use crate::proto::ConnectRequest;
 use crate::tree::Tree;
 use crate::types::SessionId;

@@ -1,96 +1,76 @@
-//! Composes tree, watch, session, auth and zab into one node of the ensemble.
+//! One server as a state machine without I/O: the tree, watches, sessions and authentication, driven by ZAB.
 //!
-//! A request travels: [`accept`] (where its connection lives) answers reads from the
-//! shared tree at once; everything else goes, in order, to the [`Node`], which turns it
-//! into a transaction ([`admit`]), has it logged, applies it once committed, fires the
-//! watches and replies. A standalone server is a node with one voter: what is durable
-//! here is committed. A leader's transactions are committed by a quorum; a learner hands
-//! its clients' requests to its leader and answers when their transactions come back.
+//! A request enters at [`accept`], on the thread of its connection, which answers reads from the shared tree. Everything
+//! else goes to the [`Node`], in order. The node turns a write into a transaction, has it logged, applies it once it is
+//! committed, notifies the watchers and replies. A standalone server commits what is durable on its own disk, and a
+//! leader what a quorum has acknowledged. A learner forwards writes to its leader, and replies when their transactions
+//! come back. [`member::Member`] runs the elections and the replication protocol around the node.
+//!
+//! | folder | job | state |
+//! |---|---|---|
+//! | `conn` | a client's connection: its frames, identities and outgoing queue | [`Conn`] |
+//! | `read` | answers to requests that change nothing | |
+//! | `admit` | the checks of a write against the tree and all uncommitted writes | `OutstandingChanges` |
+//! | `propose` | the order of admission, zxids and log entries | `Admitter`, `Proposer` |
+//! | `apply` | committed transactions, notifications and replies | `Applier` |
+//! | `session` | opening, renewing and expiring sessions | `Sessions`, `Expiry` |
+//! | `role` | what only a leader or only a learner needs | `RoleState` |
+//! | `node` | owns these parts, routes inputs to them and schedules their work | [`Node`] |
 //!
 //! # Invariants
 //!
-//! * Replies of one session leave in the order of its requests.
-//! * A read sees every write that its session was answered before it, and none that its
-//!   session sent after it.
-//! * An event of a transaction leaves before any reply that was computed after it.
-//! * Nothing is applied before it is durable: here on a standalone server, on a quorum in
-//!   an ensemble. Every applied transaction's digest equals the one that was computed at
-//!   admission, or the node stops serving.
-//! * While a node looks for a leader its tree is exactly what its log holds durably.
+//! * The replies of a session leave in the order of its requests.
+//! * A read sees every write that its session sent before it, and none that the session sent after it.
+//! * The notifications of a transaction leave before any reply that is computed after that transaction.
+//! * A transaction is applied only after it is durable: on the local disk of a standalone server, or on a quorum.
+//! * After each transaction the tree has the digest that was computed at admission, or the member stops serving.
+//! * During an election the tree contains exactly the transactions that are durable in the local log.
 
-mod accept;
-mod admission_queue;
 mod admit;
-mod applied_state;
+mod apply;
 mod arena;
-mod ask;
 mod audit;
-mod budget;
-mod changes;
-mod commit;
 mod config;
 mod conn;
-mod connect;
-mod deferred;
+mod context;
 mod digest_state;
-mod expiry;
-mod forwarded;
 mod input;
 mod io;
-mod leader_sessions;
-mod learner;
-mod listing;
-mod local;
-mod login;
-mod login_state;
-mod long_answer;
-mod long_steps;
 pub mod member;
 mod node;
 mod observe;
-mod pipeline;
 mod propose;
-mod proposer;
 mod read;
-mod reaper;
 mod recovery;
-mod reply;
+mod request;
 mod role;
-mod role_end;
-mod role_state;
-mod scheduler;
-mod session_queues;
-mod sessions;
-mod set_watches;
+mod session;
 mod shared;
 mod snapshot;
 mod store;
 mod subtree_limits;
-mod tasks;
-mod txn_pool;
-mod verify;
-mod watches;
-mod written;
+mod work;
 
 #[cfg(test)]
 mod tests;
 
-pub use accept::{accept, accept_connect};
 pub use admit::Standing;
 pub use audit::operation_of;
 pub use config::ReplicaConfig;
+pub use conn::accept::{accept, accept_connect};
+pub use conn::login::{
+    SaslEnd, finish_sasl, is_proven, note_refusal, sasl_token_refusal, turn_away, without_sasl,
+};
 pub use conn::{Conn, ConnStats, Outgoing, Phase, Wake};
 pub use digest_state::Divergence;
-pub use input::Accepted;
-pub use input::{Input, Recovered, StorageState};
+pub use input::{Accepted, Input, Recovered, StorageState};
 pub use io::{DiskDone, DiskOp};
-pub use listing::prepare;
-pub use login::{SaslEnd, finish_sasl, is_proven, note_refusal, sasl_token_refusal, turn_away, without_sasl};
 pub use node::Node;
 pub use observe::{Applied, Event, Observe, Round, SessionEvent, SessionQueue, Silent, Work};
-pub use pipeline::Request;
+pub use read::listing::prepare;
 pub use recovery::{DigestDifference, Rebuild};
-pub use session_queues::ToLeader;
+pub use request::Request;
+pub use role::ToLeader;
 pub use shared::Shared;
 pub use snapshot::SnapshotTask;
 pub use store::Store;

@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 /// The part of a node that many threads use at once.
 pub struct Shared {
     pub(super) config: ReplicaConfig,
-    pub(super) store: RwLock<Store>,
+    store: RwLock<Store>,
     pub(super) conns: Mutex<HashMap<ConnId, Arc<Conn>>>,
     pub(super) watches: Mutex<Watches>,
     /// The store shows a transaction whose watchers are not all told yet. Set while the store is held for writing.
@@ -32,7 +32,7 @@ pub struct Shared {
     pub(super) listing: Mutex<()>,
     pub(super) sessions: Mutex<Tracker>,
     /// Requests that the core has and has not answered (`outstanding_requests`).
-    pub(super) outstanding: AtomicUsize,
+    outstanding: AtomicUsize,
     /// Bytes of the large ones among them.
     outstanding_bytes: AtomicUsize,
     pub(super) observer: Arc<dyn Observe>,
@@ -152,6 +152,10 @@ impl Shared {
             0 => {}
             bytes => _ = self.outstanding_bytes.fetch_sub(bytes, Ordering::Relaxed),
         }
+    }
+
+    pub(super) fn subtract_outstanding(&self, requests: usize) {
+        self.outstanding.fetch_sub(requests, Ordering::Relaxed);
     }
 
     pub(super) fn note(&self, event: &Event<'_>) {

@@ -14,7 +14,15 @@ pub struct Store {
 }
 
 impl Store {
-    /// Enters a session's begin or end into the table of committed sessions.
+    /// The owners of ephemerals that are not in the session table, sorted.
+    pub(super) fn orphans(&self) -> Vec<i64> {
+        let mut orphans: Vec<i64> =
+            self.tree.ephemeral_sessions().filter(|id| !self.sessions.contains_key(id)).collect();
+        orphans.sort_unstable();
+        orphans
+    }
+
+    /// Updates the session table if the transaction creates or closes a session.
     pub(super) fn note_session(&mut self, record: &Record) {
         let id = record.header.client_id;
         match record.txn {

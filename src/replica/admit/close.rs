@@ -20,7 +20,7 @@ const UNITS_AN_EPHEMERAL: usize = 2;
 
 /// The progress of the admission of a close.
 #[derive(Default)]
-pub(in crate::replica) struct OpenClose {
+pub struct OpenClose {
     /// The next of the session's ephemerals in the tree.
     next: NodeId,
     /// How many ephemerals are deleted without a change record of their own.
@@ -40,7 +40,7 @@ impl OpenClose {
 }
 
 /// The result of one step.
-pub(in crate::replica) struct CloseStep {
+pub struct CloseStep {
     /// The transaction, after the last step.
     pub record: Option<Record>,
     /// Units of work.

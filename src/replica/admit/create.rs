@@ -6,7 +6,7 @@
 //!   (a plain create with the container flag makes a plain node, as in ZooKeeper).
 //! * The digest is computed from the node that will be made.
 
-use super::super::changes::{ChangeSlot, Mark, NodeState};
+use super::changes::{ChangeSlot, Mark, NodeState};
 use super::{Admission, Refusal, parent_of, share, valid};
 use crate::error::Code;
 use crate::proto::{CreateKind, OpCode};

@@ -8,31 +8,34 @@
 //!   be decoded does not (but a multi does), nor one that finds the disk full.
 //! * Admission changes nothing but [`OutstandingChanges`] and the tracker's closing marks.
 
+mod changes;
 mod close;
 mod create;
 mod multi;
 mod reconfig;
+mod txn_pool;
 mod update;
 
+pub(super) use changes::OutstandingChanges;
 pub(super) use close::OpenClose;
 pub(super) use multi::OpenMulti;
 pub use reconfig::Standing;
+pub(super) use txn_pool::TxnPool;
 
-use super::changes::{Mark, OutstandingChanges};
 use super::config::ReplicaConfig;
 use super::observe::{Event, Observe};
 use super::store::Store;
-use super::txn_pool::TxnPool;
 use crate::auth::rules::rule;
-use crate::auth::{AclChecks, Caller, Identities, fix_up, is_super};
+use crate::auth::{AclChecks, Caller, fix_up, is_super};
 use crate::error::Code;
 use crate::jute::Reader;
 use crate::proto::{OpCode, Request};
 use crate::session::Tracker;
 use crate::tree::AclList;
 use crate::txn::{DIGEST_VERSION, Record, SubTxn, Txn, TxnDigest, TxnHeader, kind};
-use crate::types::{Acl, SessionId, Zxid, mutant, path};
+use crate::types::{Acl, Id, SessionId, Zxid, mutant, path};
 use bytes::Bytes;
+use changes::Mark;
 use std::cell::OnceCell;
 
 /// What admission looks at, and the one transaction that it makes.
@@ -47,7 +50,7 @@ pub(super) struct Admission<'a> {
     pub session: SessionId,
     /// What [`Admission::check_session`] said: the parts of a multi ask it again.
     pub checked: OnceCell<Result<(), Refusal>>,
-    pub identities: &'a Identities,
+    pub identities: &'a [Id],
     pub checks: &'a AclChecks,
     /// Bytes that the `auth` entries of the request may still stand for.
     pub auth_room: usize,

@@ -7,7 +7,7 @@
 //!   only error parts: the refusal's code, and RUNTIMEINCONSISTENCY for the parts after it.
 //! * A part that cannot be read, or that is no write, fails the whole request, also behind a refusal.
 
-use super::super::changes::Mark;
+use super::changes::Mark;
 use super::{Admission, Admitted, NO_ROOM, Refusal};
 use crate::auth::rules::{PartOf, part_of};
 use crate::error::Code;
@@ -21,7 +21,7 @@ use std::cell::OnceCell;
 const CHANGES_A_PART: usize = 2;
 
 /// A multi between two steps of its admission.
-pub(in crate::replica) struct OpenMulti {
+pub struct OpenMulti {
     progress: Progress,
     frame: Bytes,
     checked: OnceCell<Result<(), Refusal>>,

@@ -7,7 +7,7 @@
 //! * The version of a configuration is the zxid of the transaction that makes it.
 //! * A configuration whose quorum does not follow this leader in step is refused.
 
-use super::super::changes::NewData;
+use super::changes::NewData;
 use super::{Admission, Refusal};
 use crate::config::quorum::{Ensemble, Member, parse_member};
 use crate::error::Code;

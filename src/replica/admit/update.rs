@@ -5,7 +5,7 @@
 //! * A delete needs the right on the parent before the node is even looked for: whoever may
 //!   not delete there does not learn what exists.
 
-use super::super::changes::{ChangeSlot, Mark, NewData, NodeState};
+use super::changes::{ChangeSlot, Mark, NewData, NodeState};
 use super::{Admission, Refusal, next_version, parent_of, share, valid};
 use crate::error::Code;
 use crate::proto::OpCode;

@@ -29,7 +29,7 @@ fn a_local_session_writes_without_a_transaction_of_its_own() {
         e.settle();
         assert_eq!((e.headers(home, &c), c.phase()), (vec![(8, 0), (9, 0)], Phase::Closed));
         assert_eq!(e.history.len(), 2);
-        assert!(format!("{:?}", e.leader().node.role).contains("owners: {}"), "nothing is kept of it");
+        assert!(format!("{:?}", e.leader().node.role()).contains("owners: {}"), "nothing is kept of it");
         e.assert_equal();
     }
 }

@@ -79,7 +79,7 @@ fn the_last_zxid_of_an_epoch_is_not_handed_out() {
     tree.set_last_zxid(Zxid::new(6, 9));
     w.node.replace(Recovered { tree, sessions: HashMap::new() }, w.now);
     w.node.lead(7, w.now);
-    w.node.proposer.last = Zxid::new(7, u32::MAX - 2);
+    w.node.skip_to(Zxid::new(7, u32::MAX - 2));
     let conn = w.ask_session(0, vec![], false);
     assert_eq!(made(&mut w)[0].header.zxid, Zxid::new(7, u32::MAX - 1));
     assert!(w.node.step_down().is_none());

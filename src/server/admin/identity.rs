@@ -183,8 +183,7 @@ impl Authenticator {
                 .cloned()
                 .collect()
         };
-        let caller =
-            crate::auth::Caller { providers: &self.providers, identities: &known.ids.clone().into() };
+        let caller = crate::auth::Caller { providers: &self.providers, identities: &known.ids };
         !list.is_empty() && !self.providers.skip_acl && all_of(&list, perms::ALL, caller)
     }
 

@@ -1,0 +1,99 @@
+//! Memory of transactions that are over, for the next ones: a pipeline of writes asks the allocator
+//! for nothing that it had a moment ago.
+//!
+//! # Invariants
+//!
+//! * What is kept is bounded: lists, paths, and the length of each.
+//! * Nothing of an old transaction is seen in a new one: what is handed out is empty, or the path asked for.
+
+use crate::limits::{PARTS_KEPT, PATH_KEPT, PATHS_KEPT};
+use crate::txn::{CreateTxn, SubTxn, Txn};
+
+/// Empty lists and used paths.
+#[derive(Default)]
+pub struct TxnPool {
+    lists: Vec<Vec<SubTxn>>,
+    paths: Vec<String>,
+}
+
+impl TxnPool {
+    /// An empty list for the parts of a multi.
+    pub fn list(&mut self) -> Vec<SubTxn> {
+        self.lists.pop().unwrap_or_default()
+    }
+
+    /// This path, in memory of an old one.
+    pub fn path(&mut self, path: &str) -> String {
+        let Some(mut old) = self.paths.pop() else { return path.to_owned() };
+        old.clear();
+        old.push_str(path);
+        old
+    }
+
+    /// A transaction is over.
+    pub fn take_back(&mut self, txn: Txn) {
+        match txn {
+            Txn::Multi(mut parts) => {
+                for part in parts.drain(..) {
+                    self.take_path(part.txn);
+                }
+                if parts.capacity() <= PARTS_KEPT && self.lists.len() < PARTS_KEPT {
+                    self.lists.push(parts);
+                }
+            }
+            other => self.take_path(other),
+        }
+    }
+
+    fn take_path(&mut self, txn: Txn) {
+        if let Txn::SetData { path, .. }
+        | Txn::Create(CreateTxn { path, .. })
+        | Txn::Delete { path }
+        | Txn::Check { path, .. } = txn
+            && self.paths.len() < PATHS_KEPT
+            && path.capacity() <= PATH_KEPT
+        {
+            self.paths.push(path);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::txn::kind;
+
+    fn set(path: &str) -> SubTxn {
+        let txn = Txn::SetData { path: path.to_owned(), data: None, version: 1 };
+        SubTxn { kind: kind::SET_DATA, txn }
+    }
+
+    #[test]
+    fn what_is_over_serves_again_and_shows_nothing_of_the_old() {
+        let mut txn_pool = TxnPool::default();
+        let long = set("/a/long/path");
+        let Txn::SetData { path, .. } = &long.txn else { unreachable!("a set") };
+        let place = path.as_ptr();
+        let mut list = Vec::with_capacity(8);
+        list.push(long);
+        txn_pool.take_back(Txn::Multi(list));
+        assert!(txn_pool.list().is_empty());
+        let path = txn_pool.path("/b");
+        assert_eq!((path.as_str(), path.as_ptr()), ("/b", place));
+        assert_eq!(txn_pool.path("/c"), "/c");
+    }
+
+    #[test]
+    fn what_is_kept_is_bounded() {
+        let mut txn_pool = TxnPool::default();
+        txn_pool.take_back(Txn::Multi((0..PATHS_KEPT + 9).map(|i| set(&format!("/{i}"))).collect()));
+        assert_eq!((txn_pool.paths.len(), txn_pool.lists.len()), (PATHS_KEPT, 0));
+        txn_pool.paths.clear();
+        txn_pool.take_back(Txn::Delete { path: "x".repeat(PATH_KEPT + 1) });
+        assert!(txn_pool.paths.is_empty());
+        for _ in 0..PARTS_KEPT + 9 {
+            txn_pool.take_back(Txn::Multi(Vec::with_capacity(2)));
+        }
+        assert_eq!(txn_pool.lists.len(), PARTS_KEPT);
+    }
+}

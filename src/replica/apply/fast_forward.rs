@@ -1,0 +1,107 @@
+//! The end of a role: clients are disconnected, and the tree is taken to the end of the local log.
+//!
+//! A member votes with the last zxid in its log, and a leader synchronizes it from that zxid. The tree must therefore
+//! contain every logged transaction, including those that were not committed when the role ended. No client sees them:
+//! the member serves again only after a new leader has either committed or truncated them.
+
+use super::Applier;
+use super::long_steps::{InProgress, LongTxn, is_long};
+use super::pipeline::{Entry, Pipeline};
+use super::txn::Committed;
+use super::written::units;
+use crate::disk::Durable;
+use crate::replica::context::Context;
+use crate::replica::role::RoleState;
+use crate::replica::session;
+use crate::replica::shared::Shared;
+use crate::replica::store::Store;
+use crate::replica::work::{Task, WorkMeter};
+use crate::tree::Changes;
+use crate::txn::{Record, Txn};
+use crate::types::Zxid;
+
+impl Applier {
+    /// Closes every connection and gives up all requests in flight, each of which is taken off the counts once.
+    /// Their transactions stay in the pipeline.
+    pub fn stop_serving(&mut self, cx: &mut Context<'_>, why: &'static str) {
+        let mut waiting = self.pipeline.disown();
+        if let Some(learner) = cx.role.learner_mut() {
+            waiting.extend(learner.stop());
+        }
+        for conn in &waiting {
+            cx.finish_flight(conn);
+        }
+        self.disown_in_progress(cx);
+        session::disconnect_all(cx, why);
+        self.delivery.end(cx.shared, cx.wakeups);
+    }
+
+    /// Takes one step of applying the transactions up to `last`, without notifications or replies. Returns true when
+    /// none is left; the transactions after `last` are then discarded.
+    pub fn fast_forward(&mut self, shared: &Shared, meter: &mut WorkMeter, last: &Durable<Zxid>) -> bool {
+        if self.fast_forward_long_txn(shared, meter) {
+            return false;
+        }
+        let budget = meter.budget(Task::Commits);
+        let mut store = shared.store_mut();
+        while !meter.is_spent(budget)
+            && let Some(Entry::Txn(pending)) = self.pipeline.pop_ready(*last.get())
+        {
+            if is_long(&shared.config, &store, &pending) {
+                self.keep(InProgress::Txn(LongTxn::new(Committed::new(pending))));
+                return false;
+            }
+            let before = store.tree.node_count();
+            self.apply_silently(shared, &mut store, &pending.record);
+            meter.charge(units(&pending.record.txn, before.saturating_sub(store.tree.node_count())));
+        }
+        if self.pipeline.is_ready(*last.get()) {
+            return false;
+        }
+        self.restart(store.tree.last_zxid());
+        true
+    }
+
+    /// Completes a long transaction that has begun, and discards the transactions that have not.
+    pub fn discard_unapplied(&mut self, shared: &Shared, meter: &mut WorkMeter) {
+        while self.fast_forward_long_txn(shared, meter) {}
+        self.pipeline = Pipeline::default();
+    }
+
+    /// Takes a step of the long transaction that has begun. Returns false if there is none.
+    fn fast_forward_long_txn(&mut self, shared: &Shared, meter: &mut WorkMeter) -> bool {
+        let Some(InProgress::Txn(mut long)) = self.take_in_progress() else { return false };
+        let most = shared.config.parts_at_once;
+        if !long.txn.pending.read_parts(most) {
+            let record = &long.txn.pending.record;
+            let mut store = shared.store_mut();
+            let mut changes = Changes::unheard();
+            match &record.txn {
+                Txn::Multi(parts) if !long.is_complete => {
+                    let (done, _) = store.tree.apply_portion(&record.header, parts, most, &mut changes);
+                    long.is_complete = done.end == parts.len();
+                    meter.charge(done.len() as u64);
+                }
+                Txn::CloseSession { paths } if !long.is_complete => {
+                    let listed = paths.as_deref().unwrap_or_default();
+                    let portion = store.tree.apply_close_portion(&record.header, listed, most, &mut changes);
+                    long.is_complete = portion.is_last;
+                    meter.charge(portion.cost as u64);
+                }
+                _ => {
+                    self.apply_silently(shared, &mut store, record);
+                    return true;
+                }
+            }
+        }
+        self.keep(InProgress::Txn(long));
+        true
+    }
+
+    fn apply_silently(&mut self, shared: &Shared, store: &mut Store, record: &Record) {
+        store.tree.apply(&record.header, &record.txn, &mut Changes::unheard());
+        store.note_session(record);
+        // A difference is remembered, and the member acts on it. There is no client to stop serving.
+        let _ = self.digests.verify(shared, &RoleState::Looking, store, record);
+    }
+}

@@ -1,0 +1,74 @@
+//! What a transaction writes: its cost in units of work, and its znodes for the observer.
+
+use crate::limits::BYTES_A_UNIT;
+use crate::replica::observe::Event;
+use crate::replica::shared::Shared;
+use crate::txn::{SubTxn, Txn};
+use crate::types::path;
+
+/// What applying a transaction costs that took away `deleted` znodes.
+pub(super) fn units(txn: &Txn, deleted: usize) -> u64 {
+    let data = |txn: &Txn| one_written(txn).map_or(0, |(_, bytes)| bytes / BYTES_A_UNIT);
+    let (parts, data) = match txn {
+        Txn::Multi(parts) => (parts.len(), parts.iter().map(|part| data(&part.txn)).sum()),
+        one => (0, data(one)),
+    };
+    (1 + parts.max(deleted) + data) as u64
+}
+
+/// Tells which znodes a transaction has written.
+pub(super) fn written(shared: &Shared, txn: &Txn) {
+    let tell = |path: &str, bytes: usize, times: usize| {
+        shared.note(&Event::Written { path, bytes, times });
+    };
+    match txn {
+        Txn::CloseSession { paths } => paths_deleted(shared, paths.as_deref().unwrap_or_default()),
+        Txn::Multi(parts) if !parts.iter().any(|part| matches!(part.txn, Txn::Error { .. })) => {
+            parts_written(shared, parts);
+        }
+        one => {
+            if let Some((path, bytes)) = one_written(one) {
+                tell(path, bytes, 1);
+            }
+        }
+    }
+}
+
+/// Reports ephemerals that were deleted with their session.
+pub(super) fn paths_deleted(shared: &Shared, paths: &[String]) {
+    paths.iter().for_each(|path| shared.note(&Event::Written { path, bytes: 0, times: 1 }));
+}
+
+/// The same of parts of a multi: those that are alike at once.
+pub(super) fn parts_written(shared: &Shared, parts: &[SubTxn]) {
+    let tell =
+        |(path, bytes, times): (&str, usize, usize)| shared.note(&Event::Written { path, bytes, times });
+    let mut alike: Option<(&str, usize, usize)> = None;
+    for (path, bytes) in parts.iter().filter_map(|part| one_written(&part.txn)) {
+        match &mut alike {
+            Some((first, len, times))
+                if *len == bytes && first.len() == path.len() && path::top(first) == path::top(path) =>
+            {
+                *times += 1;
+            }
+            _ => alike.replace((path, bytes, 1)).into_iter().for_each(tell),
+        }
+    }
+    alike.into_iter().for_each(tell);
+}
+
+/// Path and data length of the znode that a transaction, or a part of one, has written.
+fn one_written(txn: &Txn) -> Option<(&str, usize)> {
+    let (path, data) = match txn {
+        Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => (&c.path, c.data.as_ref()),
+        Txn::SetData { path, data, .. } => (path, data.as_ref()),
+        Txn::Delete { path } => (path, None),
+        Txn::CloseSession { .. }
+        | Txn::Multi(_)
+        | Txn::CreateSession { .. }
+        | Txn::SetAcl { .. }
+        | Txn::Check { .. }
+        | Txn::Error { .. } => return None,
+    };
+    Some((path.as_str(), data.map_or(0, |data| data.len())))
+}

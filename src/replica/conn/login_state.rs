@@ -1,0 +1,38 @@
+//! How far the login of a connection has come. What follows from it is in [`super::login`].
+
+use crate::auth::sasl::Login;
+use parking_lot::RwLock;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+
+/// How far a connection's login has come.
+#[derive(Default)]
+pub struct LoginState {
+    pub(super) under_way: AtomicBool,
+    pub(super) challenged: AtomicBool,
+    pub(super) proven: AtomicBool,
+    /// Its session was made for it, and not renewed by it.
+    pub(super) new_session: AtomicBool,
+    pub(super) turned_away: AtomicBool,
+    /// Refusals after which it was kept.
+    pub(super) kept: AtomicU32,
+    pub(super) login: RwLock<Option<Arc<Login>>>,
+}
+
+impl LoginState {
+    pub(super) fn is_under_way(&self) -> bool {
+        self.under_way.load(Ordering::Acquire)
+    }
+
+    pub(super) fn login(&self) -> Option<Arc<Login>> {
+        self.login.read().clone()
+    }
+
+    pub fn set_new_session(&self) {
+        self.new_session.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_turned_away(&self) -> bool {
+        self.turned_away.load(Ordering::Acquire)
+    }
+}

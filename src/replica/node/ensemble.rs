@@ -1,0 +1,146 @@
+//! What the replication protocol passes to a node, and takes from it. A call for a role that the node does not have is
+//! ignored, because messages can still arrive after their role has ended.
+
+use super::{Node, Parts};
+use crate::disk::Durable;
+use crate::peer::{Forwarded, Revalidation, Touch};
+use crate::replica::admit::Standing;
+use crate::replica::observe::Event;
+use crate::replica::propose::Deferred;
+use crate::replica::request::{Pending, Source};
+use crate::replica::role::{RoleState, ToLeader};
+use crate::replica::session::connect;
+use crate::txn;
+use crate::types::stages::StageTimes;
+use crate::types::{Id, LinkId, Now, ServerId, Zxid};
+use crate::zab::Proposal;
+
+impl Node {
+    /// A quorum has committed everything up to here.
+    pub fn handle_committed(&mut self, upto: Zxid, now: Now) {
+        if matches!(self.role, RoleState::Leading(_) | RoleState::Learning(_)) {
+            self.commit(upto, now);
+        }
+    }
+
+    /// Everything up to here is durable on this member. The node only measures how long that took.
+    pub fn handle_logged(&mut self, upto: &Durable<Zxid>, now: Now) {
+        self.applier.note_logged(&self.shared, *upto.get(), now);
+    }
+
+    /// Applies nothing after this committed transaction until the stop is lifted with `None`.
+    pub fn stop_at(&mut self, zxid: Option<Zxid>) {
+        self.applier.stop_at(zxid);
+    }
+}
+
+/// On a leader.
+impl Node {
+    /// Sets the membership that reconfigurations are checked against.
+    pub fn stand(&mut self, standing: Standing) {
+        if let Some(leader) = self.role.leader_mut() {
+            leader.set_standing(standing);
+        }
+    }
+
+    /// Takes a request of a learner's client.
+    pub fn forwarded(&mut self, link: LinkId, request: Forwarded, auth: Vec<Id>, now: Now) {
+        self.parts(now).submit(Deferred::Forwarded { link, request, auth });
+    }
+
+    /// A learner's client wants to resume its session. [`Node::take_revalidations`] has the answer.
+    pub fn revalidate(&mut self, link: LinkId, touch: Touch, now: Now) {
+        self.parts(now).submit(Deferred::Revalidation { link, touch });
+    }
+
+    /// The answers to [`Node::revalidate`] since the last call. They must be sent after everything that is proposed now.
+    pub fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation)>) {
+        if let Some(leader) = self.role.leader_mut() {
+            leader.take_revalidations(into);
+        }
+    }
+
+    /// The syncs of learners since the last call, in order, each with the transaction whose commit it must follow.
+    pub fn take_syncs(&mut self, into: &mut Vec<(LinkId, Zxid)>) {
+        if let Some(leader) = self.role.leader_mut() {
+            leader.take_syncs(into);
+        }
+    }
+
+    /// A learner has heard from the clients of these sessions.
+    pub fn touched(&mut self, server: ServerId, touches: &[Touch], now: Now) {
+        if let Some(leader) = self.role.leader_mut() {
+            leader.touch(&mut self.shared.sessions.lock(), server, touches, now.mono);
+        }
+    }
+
+    /// A member has acknowledged the proposals after `before` up to `upto`. One in `leader.ackLoggingFrequency` is
+    /// measured, unless it has been applied already.
+    pub fn handle_acknowledged(&self, server: ServerId, before: Zxid, upto: Zxid, now: Now) {
+        let Some(every) = self.shared.config.ack_every.map(i64::from).filter(|n| *n > 0) else { return };
+        let sample = Zxid(upto.0.saturating_sub(upto.0.rem_euclid(every)));
+        if sample > before
+            && let Some(header) = self.applier.pipeline().header(sample)
+        {
+            self.note(&Event::Acknowledged { server, age_ms: now.wall_ms.saturating_sub(header.time) });
+        }
+    }
+
+    /// Proposes a transaction that only takes a zxid.
+    pub(in crate::replica) fn propose_empty(&mut self, now: Now) {
+        let Parts { mut cx, admitter, applier, .. } = self.parts(now);
+        admitter.propose_empty(&mut cx, applier, Source::Own);
+    }
+}
+
+/// On a follower or an observer.
+impl Node {
+    /// Queues a proposal of the leader until it is committed. After an error the learner must leave this leader.
+    pub fn proposed(&mut self, proposal: &Proposal, now: Now) -> Result<(), String> {
+        let Some(learner) = self.role.learner_mut() else { return Ok(()) };
+        let zxid = proposal.zxid;
+        let (record, unread) =
+            txn::decode_lazily(&proposal.bytes, self.shared.config.portion("multi-applied-at-once"))
+                .map_err(|e| format!("peer: the leader's transaction {zxid} cannot be read: {e}"))?;
+        if record.header.zxid != zxid || zxid <= self.proposer.last() {
+            let (says, last) = (record.header.zxid, self.proposer.last());
+            return Err(format!(
+                "peer: the leader proposes {zxid} (its transaction says {says}) behind {last}"
+            ));
+        }
+        let source = if learner.match_proposal(&record.header) { Source::Queued } else { Source::Elsewhere };
+        self.proposer.follow(zxid);
+        self.note(&Event::Proposed { age_ms: now.wall_ms.saturating_sub(record.header.time) });
+        let stages = StageTimes { received: now.mono, admitted: now.mono, ..Default::default() };
+        self.applier.push(Pending { record, unread, source, stages });
+        Ok(())
+    }
+
+    /// The leader has answered the oldest sync. Its client gets the reply when everything that was committed before
+    /// this answer is applied.
+    pub fn synced(&mut self, now: Now) {
+        let Parts { mut cx, applier, .. } = self.parts(now);
+        if let Some(learner) = cx.role.learner_mut() {
+            learner.sync_answered(applier.committed());
+            applier.answer_syncs(&mut cx);
+        }
+    }
+
+    /// The leader has answered whether a client may resume its session here.
+    pub fn revalidated(&mut self, answer: Revalidation, now: Now) {
+        connect::revalidated(&mut self.parts(now).cx, answer);
+    }
+
+    /// The sessions that were heard from since the last call, for the answer to the leader's ping.
+    pub fn touches(&mut self, now: Now) -> Vec<Touch> {
+        let Some(learner) = self.role.learner_mut() else { return Vec::new() };
+        learner.touches(self.sessions.conns(), now.mono)
+    }
+
+    /// Appends the messages for the leader since the last call to `into`, in the order in which they must be sent.
+    pub fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
+        if let Some(learner) = self.role.learner_mut() {
+            learner.take_to_leader(into);
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! A request that only reads, and what its connection may see.
+
+use crate::auth::rules::rule;
+use crate::auth::{AclChecks, Caller, Identities};
+use crate::error::Code;
+use crate::jute::Writer;
+use crate::jute::records::write_stat;
+use crate::proto::OpCode;
+use crate::replica::conn::Conn;
+use crate::replica::shared::Shared;
+use crate::replica::store::Store;
+use crate::tree::{AclList, NodeView};
+use crate::types::{Acl, Instant};
+use crate::watch::WatchKind;
+
+/// Whose identities count: those of now, or those that the request came with.
+#[derive(Clone, Copy, Debug)]
+pub enum Holder<'a> {
+    /// The connection's.
+    Live,
+    /// These.
+    Held(&'a Identities),
+}
+
+/// A request that only reads.
+#[derive(Clone, Copy, Debug)]
+pub struct Ask<'a> {
+    pub conn: &'a Conn,
+    pub xid: i32,
+    pub op: OpCode,
+    pub record: &'a [u8],
+    pub holder: Holder<'a>,
+    pub checks: &'a AclChecks,
+    pub received: Instant,
+}
+
+/// Is the session of the connection on its way out, or gone?
+pub fn is_closing(conn: &Conn) -> bool {
+    conn.session().is_none_or(|s| s.is_closing())
+}
+
+pub fn watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
+    shared.watches.lock().add(conn.id, path, kind);
+}
+
+pub fn may(shared: &Shared, ask: &Ask<'_>, list: &AclList, bits: i32) -> bool {
+    let providers = &shared.config.providers;
+    match ask.holder {
+        Holder::Held(identities) => ask.checks.any_of(list, bits, Caller { providers, identities }),
+        Holder::Live if world_allows(list, bits) => true,
+        Holder::Live => {
+            ask.checks.any_of(list, bits, Caller { providers, identities: &ask.conn.identities() })
+        }
+    }
+}
+
+/// The node, if it exists and its list allows what the rule of the operation asks for.
+pub fn readable<'s>(
+    shared: &Shared,
+    store: &'s Store,
+    ask: &Ask<'_>,
+    path: &str,
+) -> Result<NodeView<'s>, Code> {
+    let node = store.tree.get(path).ok_or(Code::NoNode)?;
+    if may(shared, ask, node.acl(), rule(ask.op).bits()) { Ok(node) } else { Err(Code::NoAuth) }
+}
+
+/// The body of an answer to getData.
+pub fn write_data(node: &NodeView<'_>, out: &mut Vec<u8>) {
+    let mut w = Writer::new(out);
+    w.buffer(node.data());
+    write_stat(&mut w, &node.stat());
+}
+
+/// The common case, decided without touching the connection's identities.
+pub fn world_allows(list: &[Acl], bits: i32) -> bool {
+    matches!(list, [only] if only.perms & bits != 0 && only.id.scheme == "world" && only.id.id == "anyone")
+}

@@ -1,0 +1,233 @@
+//! Answers to getEphemerals and multi-read, whose length the client decides.
+//!
+//! A short one is made at once, where its request is. A long one goes to the core, which makes it in pieces and applies
+//! nothing in between ([`super::long_steps`]).
+//!
+//! # Invariants
+//!
+//! * All pieces are of one state of the tree.
+//! * Parts of a multi-read are independent: a refused one is an error result among the others. Watch flags are ignored.
+//! * An answer to a multi-read that is larger than a connection's queue may be is none.
+
+use super::ask::{Ask, readable, write_data};
+use crate::error::Code;
+use crate::jute::Writer;
+use crate::limits::{ACL_ENTRIES_A_UNIT, BYTES_A_UNIT, OUTGOING_HARD, READS_A_PART};
+use crate::proto::{MULTI_END, MultiCursor, OpCode, Request, write_multi_end, write_multi_header};
+use crate::replica::audit;
+use crate::replica::shared::Shared;
+use crate::replica::store::Store;
+use crate::tree::NodeId;
+use crate::types::Zxid;
+use bytes::Bytes;
+
+/// Parts, names and half KiB of data in one piece.
+fn piece_size(shared: &Shared) -> usize {
+    READS_A_PART * shared.config.portion("long-read-at-once")
+}
+
+/// Is it one of the two, with more to answer than fits into a piece?
+#[inline]
+pub fn is_long(shared: &Shared, store: &Store, ask: &Ask<'_>) -> bool {
+    match ask.op {
+        OpCode::GetEphemerals => has_long_ephemerals(store, ask.conn.session_id().0, piece_size(shared)),
+        OpCode::MultiRead => has_long_parts(store, ask.record, piece_size(shared)),
+        _ => false,
+    }
+}
+
+fn has_long_ephemerals(store: &Store, session: i64, most: usize) -> bool {
+    let mut size = 0;
+    store.tree.ephemerals_of(session) > most
+        || store.tree.ephemerals(session).any(|path| {
+            size += 1 + path.len() / BYTES_A_UNIT;
+            size > most
+        })
+}
+
+fn has_long_parts(store: &Store, record: &[u8], most: usize) -> bool {
+    let (mut cursor, mut size) = (MultiCursor::default(), 0);
+    while size <= most
+        && let Ok(Some(part)) = cursor.next(record)
+    {
+        let node = part.request.path().and_then(|path| store.tree.get(path));
+        size += 1 + node.map_or(0, |node| match part.op {
+            OpCode::GetChildren => node.child_count() + node.list_bytes() / BYTES_A_UNIT,
+            _ => node.data_len() / BYTES_A_UNIT,
+        });
+        size += node.map_or(0, |node| READS_A_PART * (node.acl().len() / ACL_ENTRIES_A_UNIT));
+    }
+    size > most
+}
+
+/// How far an answer is.
+#[derive(Debug, Default)]
+pub struct LongAnswer {
+    pieces: Vec<Bytes>,
+    /// Their bytes.
+    len: usize,
+    /// The state that they show.
+    zxid: Option<Zxid>,
+    /// Of getEphemerals: the next one, and how many paths are in the pieces.
+    ephemeral: NodeId,
+    paths: usize,
+    /// Of a multi-read: the next part, and where its list goes on if a piece has ended in it.
+    part: MultiCursor,
+    child: Option<usize>,
+}
+
+impl LongAnswer {
+    /// Appends the whole body of a short answer.
+    pub fn write_short(shared: &Shared, store: &Store, ask: &Ask<'_>, out: &mut Vec<u8>) -> Result<(), Code> {
+        let (mut answer, start) = (LongAnswer::default(), out.len());
+        answer.write_head(ask.op, out);
+        answer.write(shared, store, ask, usize::MAX, out)?;
+        if ask.op == OpCode::GetEphemerals {
+            out[start..start + 4].copy_from_slice(&(answer.paths as u32).to_be_bytes());
+        }
+        Ok(())
+    }
+
+    /// Makes one piece; true when it was the last one.
+    pub fn make_piece(&mut self, shared: &Shared, store: &Store, ask: &Ask<'_>) -> Result<bool, Code> {
+        let zxid = store.tree.last_zxid();
+        assert_eq!(*self.zxid.get_or_insert(zxid), zxid, "the tree has changed under a long answer");
+        let mut piece = Vec::new();
+        let complete = self.write(shared, store, ask, piece_size(shared), &mut piece)?;
+        self.len += piece.len();
+        self.pieces.push(piece.into());
+        Ok(complete)
+    }
+
+    /// Appends what stands before the pieces, once all are made.
+    pub fn write_head(&self, op: OpCode, out: &mut Vec<u8>) {
+        if op == OpCode::GetEphemerals {
+            Writer::new(out).length(self.paths);
+        }
+    }
+
+    /// The pieces, and their bytes.
+    pub fn into_pieces(self) -> (Vec<Bytes>, usize) {
+        (self.pieces, self.len)
+    }
+
+    fn write(
+        &mut self,
+        shared: &Shared,
+        store: &Store,
+        ask: &Ask<'_>,
+        most: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, Code> {
+        match ask.op {
+            OpCode::GetEphemerals => self.write_ephemerals(store, ask, most, out),
+            _ => self.write_parts(shared, store, ask, most, out),
+        }
+    }
+
+    fn write_ephemerals(
+        &mut self,
+        store: &Store,
+        ask: &Ask<'_>,
+        most: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, Code> {
+        let Some(Request::GetEphemerals { prefix }) = Request::of_record(ask.op, ask.record) else {
+            return Err(Code::MarshallingError);
+        };
+        let all = matches!(prefix.trim_matches(|c| c <= ' '), "" | "/");
+        let (session, mut size) = (ask.conn.session_id().0, 0);
+        store.tree.note_visited(store.tree.ephemerals_of(session).min(most));
+        for node in store.tree.ephemeral_nodes_from(session, self.ephemeral) {
+            if size >= most {
+                self.ephemeral = node.id();
+                return Ok(false);
+            }
+            let path = node.path();
+            size += 1 + path.len() / BYTES_A_UNIT;
+            if all || path.starts_with(&*prefix) {
+                Writer::new(out).string(Some(&path));
+                self.paths += 1;
+            }
+        }
+        Ok(true)
+    }
+
+    fn write_parts(
+        &mut self,
+        shared: &Shared,
+        store: &Store,
+        ask: &Ask<'_>,
+        most: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, Code> {
+        let (start, mut size) = (out.len(), 0);
+        while size < most {
+            let mut next = self.part;
+            let Some(part) = next.next(ask.record).map_err(|_| Code::MarshallingError)? else {
+                write_multi_end(out);
+                return Ok(true);
+            };
+            let (Request::GetData { path, .. } | Request::GetChildren { path, .. }) = &part.request else {
+                return Err(Code::MarshallingError);
+            };
+            if self.child.is_none() && self.len + out.len() - start > OUTGOING_HARD {
+                return Err(Code::MarshallingError);
+            }
+            let checked = ask.checks.cost();
+            size += self.write_part(shared, store, &Ask { op: part.op, ..*ask }, path, most - size, out);
+            size += READS_A_PART * (ask.checks.cost() - checked) as usize;
+            if self.child.is_none() {
+                self.part = next;
+            }
+        }
+        Ok(false)
+    }
+
+    /// Writes one result, or up to `most` names of it; how much that was.
+    fn write_part(
+        &mut self,
+        shared: &Shared,
+        store: &Store,
+        ask: &Ask<'_>,
+        path: &str,
+        most: usize,
+        out: &mut Vec<u8>,
+    ) -> usize {
+        let node = match readable(shared, store, ask, path) {
+            Ok(node) => node,
+            Err(code) => {
+                write_multi_header(out, MULTI_END, code.number());
+                Writer::new(out).i32(code.number());
+                if !shared.audited() {
+                    return 1;
+                }
+                audit::refused_read(shared, ask, path, code);
+                return READS_A_PART;
+            }
+        };
+        if ask.op == OpCode::GetData {
+            write_multi_header(out, ask.op.number(), 0);
+            write_data(&node, out);
+            return 1 + node.data_len() / BYTES_A_UNIT;
+        }
+        let first = self.child.unwrap_or_else(|| {
+            write_multi_header(out, ask.op.number(), 0);
+            Writer::new(out).length(node.child_count());
+            0
+        });
+        let mut names = 0;
+        let mut size = 0;
+        for child in node.children_from(first) {
+            if size >= most {
+                break;
+            }
+            Writer::new(out).string(Some(child.name()));
+            names += 1;
+            size += 1 + child.name().len() / BYTES_A_UNIT;
+        }
+        store.tree.note_visited(names);
+        self.child = Some(first + names).filter(|next| *next < node.child_count());
+        1 + size
+    }
+}

@@ -1,0 +1,260 @@
+//! Answers that need the tree and change nothing but the caller's watches.
+//!
+//! # Invariants
+//!
+//! * The store is held from the first look to the queued reply: a later transaction's
+//!   event cannot overtake it.
+//! * Where a read fails nothing is watched (but `exists` on a missing znode, which is no failure).
+
+pub mod ask;
+pub mod listing;
+pub mod long_answer;
+pub mod set_watches;
+
+use crate::auth::masked;
+use crate::auth::rules::SEES_HASHES;
+use crate::error::Code;
+use crate::jute::records::{write_acls, write_stat};
+use crate::jute::{Reader, Writer};
+use crate::proto::{AddWatchMode, FrameBuilder, OpCode, ReplyHeader, Request, error_reply, xid};
+use crate::replica::audit;
+use crate::replica::observe::Event;
+use crate::replica::shared::Shared;
+use crate::replica::store::Store;
+use crate::tree::NodeView;
+use crate::types::stages::StageTimes;
+use crate::types::{Instant, Zxid, mutant};
+use crate::watch::WatchKind;
+use ask::{Ask, Holder, is_closing, may, readable, watch, write_data};
+use long_answer::LongAnswer;
+
+/// Answers into the connection's queue.
+pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
+    let ahead = i64::from(ask.op == OpCode::Ping && mutant::on("ping-ahead"));
+    let zxid = Zxid(store.tree.last_zxid().0 + ahead);
+    let mut r = Reader::new(ask.record);
+    let decoded = Request::decode(ask.op, &mut r).map_err(|_| Code::MarshallingError);
+    let reply_xid = if ask.op == OpCode::Ping { xid::PING } else { ask.xid };
+    let listing =
+        decoded.as_ref().ok().and_then(|request| listing::answer(shared, store, ask, request, zxid));
+    if let Some(bytes) = listing {
+        let Some(bytes) = bytes else { return };
+        return book(shared, ask, asked_path(&decoded), zxid, Code::Ok, bytes, now);
+    }
+    let pushed = ask.conn.push(|out| {
+        let start = out.len();
+        let result = match &decoded {
+            // A held read was checked in its place in the order: closing came behind it.
+            _ if matches!(ask.holder, Holder::Live) && is_closing(ask.conn) => Err(Code::SessionExpired),
+            Err(code) => Err(*code),
+            Ok(_) => Ok(()),
+        };
+        let frame = FrameBuilder::reply(out, ReplyHeader { xid: reply_xid, zxid, err: 0 });
+        let result = result.and_then(|()| match &decoded {
+            Ok(request) => body(shared, store, ask, request, out),
+            Err(code) => Err(*code),
+        });
+        match result {
+            Ok(()) => {
+                frame.finish(out);
+                (Code::Ok, out.len() - start)
+            }
+            Err(code) => {
+                if shared.audited()
+                    && let Ok(request) = &decoded
+                {
+                    audit::refused_read(shared, ask, request.path().unwrap_or_default(), code);
+                }
+                frame.abandon(out);
+                error_reply(out, reply_xid, zxid, code);
+                (code, out.len() - start)
+            }
+        }
+    });
+    let Some((code, bytes)) = pushed else { return };
+    book(shared, ask, asked_path(&decoded), zxid, code, bytes, now);
+}
+
+/// Queues an answer whose pieces are all made, or the error that ended it.
+pub fn answer_in_pieces(
+    shared: &Shared,
+    store: &Store,
+    ask: &Ask<'_>,
+    made: Result<LongAnswer, Code>,
+    now: Instant,
+) {
+    let (zxid, code) = (store.tree.last_zxid(), made.as_ref().err().copied().unwrap_or(Code::Ok));
+    let mut head = Vec::new();
+    let frame = FrameBuilder::reply(&mut head, ReplyHeader { xid: ask.xid, zxid, err: code.number() });
+    let (pieces, len) = made.map_or((Vec::new(), 0), |answer| {
+        answer.write_head(ask.op, &mut head);
+        answer.into_pieces()
+    });
+    frame.finish_before(&mut head, len);
+    if code != Code::Ok && shared.audited() {
+        audit::refused_read(shared, ask, "", code);
+    }
+    if let Some(bytes) = ask.conn.push_shared(&head, pieces, &[]) {
+        book(shared, ask, "", zxid, code, bytes, now);
+    }
+}
+
+fn asked_path<'r, E>(request: &'r Result<Request<'_>, E>) -> &'r str {
+    request.as_ref().ok().and_then(Request::path).unwrap_or_default()
+}
+
+fn book(shared: &Shared, ask: &Ask<'_>, path: &str, zxid: Zxid, code: Code, bytes: usize, now: Instant) {
+    ask.conn.book_reply(ask.op, ask.xid, zxid, ask.received, now);
+    if code == Code::NoAuth {
+        shared.note(&Event::Denied { conn: ask.conn, op: ask.op, path, code });
+    }
+    // One that was held passed through the core.
+    let admitted = if matches!(ask.holder, Holder::Held(_)) { now } else { Instant::default() };
+    let stages = StageTimes { received: ask.received, admitted, replied: now, ..Default::default() };
+    shared.note(&Event::Answered { conn: ask.conn, op: ask.op, path, code, stages, bytes });
+}
+
+fn body(
+    shared: &Shared,
+    store: &Store,
+    ask: &Ask<'_>,
+    request: &Request<'_>,
+    out: &mut Vec<u8>,
+) -> Result<(), Code> {
+    match request {
+        Request::GetData { path, watch } => get_data(shared, store, ask, path, *watch, out),
+        Request::Exists { path, watch } => exists(shared, store, ask, path, *watch, out),
+        Request::GetChildren { path, watch, with_stat } => {
+            get_children(shared, store, ask, path, *watch, *with_stat, out)
+        }
+        Request::GetAcl { path } => get_acl(shared, store, ask, path, out),
+        Request::GetAllChildrenNumber { path } => {
+            readable(shared, store, ask, path)?;
+            let n = store.tree.descendants(path).ok_or(Code::NoNode)?;
+            Writer::new(out).length(n);
+            Ok(())
+        }
+        Request::GetEphemerals { .. } | Request::MultiRead(_) => {
+            LongAnswer::write_short(shared, store, ask, out)
+        }
+        Request::WhoAmI => {
+            who_am_i(shared, ask, out);
+            Ok(())
+        }
+        Request::Sync { path } => {
+            Writer::new(out).string(Some(path));
+            Ok(())
+        }
+        Request::AddWatch { path, mode } => {
+            let kind = match mode {
+                AddWatchMode::Persistent => WatchKind::Persistent,
+                AddWatchMode::PersistentRecursive => WatchKind::Recursive,
+            };
+            watch(shared, ask.conn, path, kind);
+            Writer::new(out).i32(0);
+            Ok(())
+        }
+        Request::CheckWatches { path, kind } => found(shared.watches.lock().check(ask.conn.id, path, *kind)),
+        Request::RemoveWatches { path, kind } => {
+            found(shared.watches.lock().remove(ask.conn.id, path, *kind))
+        }
+        // Its paths are watched already: see `set_watches`.
+        Request::Ping | Request::SetWatches(_) => Ok(()),
+        _ => Err(Code::MarshallingError),
+    }
+}
+
+fn found(yes: bool) -> Result<(), Code> {
+    if yes { Ok(()) } else { Err(Code::NoWatcher) }
+}
+
+fn get_data(
+    shared: &Shared,
+    store: &Store,
+    ask: &Ask<'_>,
+    path: &str,
+    watched: bool,
+    out: &mut Vec<u8>,
+) -> Result<(), Code> {
+    let node = readable(shared, store, ask, path)?;
+    if watched {
+        watch(shared, ask.conn, path, WatchKind::Data);
+    }
+    write_data(&node, out);
+    Ok(())
+}
+
+fn exists(
+    shared: &Shared,
+    store: &Store,
+    ask: &Ask<'_>,
+    path: &str,
+    watched: bool,
+    out: &mut Vec<u8>,
+) -> Result<(), Code> {
+    if path.contains('\0') {
+        return Err(Code::BadArguments);
+    }
+    let node = match readable(shared, store, ask, path) {
+        Err(Code::NoNode) => None,
+        other => Some(other?),
+    };
+    if watched {
+        watch(shared, ask.conn, path, WatchKind::Data);
+    }
+    write_stat(&mut Writer::new(out), &node.ok_or(Code::NoNode)?.stat());
+    Ok(())
+}
+
+fn get_children(
+    shared: &Shared,
+    store: &Store,
+    ask: &Ask<'_>,
+    path: &str,
+    watched: bool,
+    with_stat: bool,
+    out: &mut Vec<u8>,
+) -> Result<(), Code> {
+    let node = readable(shared, store, ask, path)?;
+    if watched {
+        watch(shared, ask.conn, path, WatchKind::Child);
+    }
+    write_children(&node, out);
+    if with_stat {
+        write_stat(&mut Writer::new(out), &node.stat());
+    }
+    Ok(())
+}
+
+fn write_children(node: &NodeView<'_>, out: &mut Vec<u8>) {
+    let mut w = Writer::new(out);
+    w.length(node.child_count());
+    for name in node.children() {
+        w.string(Some(name));
+    }
+}
+
+fn get_acl(shared: &Shared, store: &Store, ask: &Ask<'_>, path: &str, out: &mut Vec<u8>) -> Result<(), Code> {
+    let node = readable(shared, store, ask, path)?;
+    let list = node.acl();
+    let mut w = Writer::new(out);
+    if may(shared, ask, list, SEES_HASHES) || mutant::on("hash-unmasked") {
+        write_acls(&mut w, list);
+    } else {
+        write_acls(&mut w, &masked(list));
+    }
+    write_stat(&mut w, &node.stat());
+    Ok(())
+}
+
+fn who_am_i(shared: &Shared, ask: &Ask<'_>, out: &mut Vec<u8>) {
+    let providers = &shared.config.providers;
+    let ids = match ask.holder {
+        Holder::Held(ids) => ids.clone(),
+        Holder::Live => ask.conn.identities(),
+    };
+    Writer::new(out).vector(&ids, |w, id| {
+        w.string(Some(&id.scheme));
+        w.string(Some(if providers.knows(&id.scheme) { providers.user_name(id) } else { "" }));
+    });
+}

@@ -1,0 +1,123 @@
+//! Decides which of a learner's requests go to the leader, and forwards them.
+//!
+//! A write is forwarded once, after everything that its session sent before. A request that cannot be decoded is refused
+//! here, because the learner would wait for ever if a leader dropped it without an answer.
+
+use super::learner::{LearnerState, Waiting};
+use crate::auth::Identities;
+use crate::error::Code;
+use crate::jute::Writer;
+use crate::peer::Forwarded;
+use crate::proto::{MultiCursor, OpCode, Request as Decoded};
+use crate::replica::input::StorageState;
+use crate::replica::read::ask::is_closing;
+use crate::replica::request::{Asked, Origin, Request};
+use crate::replica::session::local;
+use crate::replica::shared::Shared;
+use crate::types::{Instant, SessionId, mutant};
+use bytes::Bytes;
+
+impl LearnerState {
+    /// Forwards a write or a sync. Any other request is returned, to be answered or refused by this server.
+    #[must_use]
+    pub fn route(
+        &mut self,
+        shared: &Shared,
+        storage: StorageState,
+        request: Request,
+        now: Instant,
+    ) -> Option<Waiting> {
+        let is_local = request.has_local_session();
+        let mut create2_parts = Vec::new();
+        let refused = match request.op {
+            None => Some(Code::Unimplemented),
+            Some(_) if request.refusal.is_some() => request.refusal,
+            Some(_) if is_closing(&request.conn) => Some(Code::SessionExpired),
+            Some(op) if op.is_ordered() && storage == StorageState::Failed => Some(Code::SystemError),
+            Some(op) if changes_tree(op) && !decodes(op, &request.record, &mut create2_parts) => {
+                Some(Code::MarshallingError)
+            }
+            Some(op) if changes_tree(op) && is_local => self.upgrade_session(shared, op, &request, now).err(),
+            Some(_) => None,
+        };
+        match (refused, request.op) {
+            (Some(code), _) => Some(Waiting::Refused(request, code)),
+            (None, Some(OpCode::CloseSession)) if is_local => Some(Waiting::Read(request)),
+            (None, Some(op)) if op.is_ordered() => {
+                self.forward(shared, op, request, create2_parts);
+                None
+            }
+            (None, _) => Some(Waiting::Read(request)),
+        }
+    }
+
+    fn forward(&mut self, shared: &Shared, op: OpCode, request: Request, create2_parts: Vec<usize>) {
+        let session = request.conn.session_id();
+        if op == OpCode::CloseSession
+            && let Some(session) = request.conn.session()
+        {
+            session.set_closing();
+        }
+        let xid = request.xid;
+        let forwarded = Forwarded { session, cxid: xid, op: op.number(), record: request.record.clone() };
+        self.send(forwarded, request.identities.clone());
+        if op == OpCode::Sync {
+            return self.push_sync(session, request);
+        }
+        let Request { conn, record, identities, received, .. } = request;
+        let asked = shared.audited().then(|| Box::new(Asked { record, identities }));
+        let origin = Some(Origin { conn, xid, op, asked, create2_parts });
+        self.push(session, Waiting::Write { op, xid, origin, received });
+    }
+
+    /// Makes a local session global if the request needs that. From then on the leader tracks its timeout.
+    fn upgrade_session(
+        &mut self,
+        shared: &Shared,
+        op: OpCode,
+        request: &Request,
+        now: Instant,
+    ) -> Result<(), Code> {
+        let Some((id, timeout)) = local::upgrade_for(shared, op, request)? else { return Ok(()) };
+        shared.sessions.lock().remove(id);
+        if !mutant::on("upgrade-untold") {
+            self.forward_open(id, timeout, None, now);
+        }
+        Ok(())
+    }
+
+    /// Asks the leader to create a session. `origin` is the client that waits for it.
+    pub fn forward_open(&mut self, id: SessionId, timeout: i32, origin: Option<Origin>, now: Instant) {
+        let identities = origin.as_ref().map(|origin| origin.conn.identities()).unwrap_or_default();
+        let op = OpCode::CreateSession;
+        self.push(id, Waiting::Write { op, xid: 0, origin, received: now });
+        let mut record = Vec::with_capacity(4);
+        Writer::new(&mut record).i32(timeout);
+        self.send(Forwarded { session: id, cxid: 0, op: op.number(), record: record.into() }, identities);
+    }
+
+    /// Asks the leader to close a session. No client waits for the result.
+    pub fn forward_close(&mut self, id: SessionId) {
+        let op = OpCode::CloseSession.number();
+        self.send(Forwarded { session: id, cxid: 0, op, record: Bytes::new() }, Identities::default());
+    }
+}
+
+fn changes_tree(op: OpCode) -> bool {
+    op.is_ordered() && !matches!(op, OpCode::CloseSession | OpCode::Sync)
+}
+
+/// Whether the request is well formed. Also collects the positions of the `create2` parts of a multi.
+fn decodes(op: OpCode, record: &[u8], create2_parts: &mut Vec<usize>) -> bool {
+    if op != OpCode::Multi {
+        return Decoded::of_record(op, record).is_some();
+    }
+    let mut position = 0;
+    let decoded = MultiCursor::each(record, |part| {
+        if part.op == OpCode::Create2 {
+            create2_parts.push(position);
+        }
+        position += 1;
+    });
+    decoded.is_ok()
+}

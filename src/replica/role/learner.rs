@@ -1,0 +1,284 @@
+//! The state of a follower or observer: what its clients wait for, session by session (`CommitProcessor`).
+//!
+//! The entries of a session leave its queue in the order in which they came. Sessions do not wait for each other, and a
+//! session with nothing in flight has no queue.
+//!
+//! A proposal belongs to the oldest write of its session that has no proposal yet, if the xid and the type match. This
+//! is sufficient because both the link and the leader preserve order. The match is made when the proposal arrives and
+//! not when it is committed: a transaction that was proposed before the session moved here can then not be mistaken for
+//! a request that the client sent here with the same xid.
+
+use crate::auth::Identities;
+use crate::error::Code;
+use crate::peer::{Forwarded, Touch};
+use crate::proto::OpCode;
+use crate::replica::conn::Conn;
+use crate::replica::observe::SessionQueue;
+use crate::replica::request::{Origin, Request};
+use crate::txn::{TxnHeader, kind};
+use crate::types::{Instant, SessionId, Zxid, mutant};
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+
+/// The number of emptied queues that are kept for reuse.
+const SPARE_QUEUES: usize = 64;
+
+/// A message for the leader.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ToLeader {
+    /// A client's write or sync with the identities of its connection: a REQUEST packet.
+    Request(Forwarded, Identities),
+    /// A client wants to resume its session: a REVALIDATE packet.
+    Revalidate(Touch),
+}
+
+/// A request in the queue of its session.
+#[derive(Debug)]
+pub enum Waiting {
+    /// A forwarded write. The upgrade of a local session has no `origin`, because no client asked for it.
+    Write { op: OpCode, xid: i32, origin: Option<Origin>, received: Instant },
+    /// A forwarded sync. It is `done` when the leader has answered and the tree has caught up.
+    Sync { number: u64, request: Request, done: bool },
+    /// A request that this server answers.
+    Read(Request),
+    /// A request that this server refuses.
+    Refused(Request, Code),
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    entries: VecDeque<Waiting>,
+    /// The number of entries at the front among which every write has its proposal.
+    matched: usize,
+}
+
+#[derive(Debug, Default)]
+pub struct LearnerState {
+    is_serving: bool,
+    queues: HashMap<SessionId, Queue>,
+    /// The number of entries in all queues.
+    waiting: usize,
+    /// Sessions that had more answers ready than a step could give.
+    postponed: VecDeque<SessionId>,
+    /// Syncs in the order in which they were forwarded. The leader's answers do not name them, and come in this order.
+    syncs: VecDeque<(SessionId, u64)>,
+    /// For each sync that the leader has answered, the zxid that the tree has to reach.
+    answered_syncs: VecDeque<Zxid>,
+    last_sync_number: u64,
+    /// Connections that wait for the leader's answer about a session, oldest first, with the timeouts they asked for.
+    renewals: BTreeMap<SessionId, VecDeque<(Arc<Conn>, u32)>>,
+    /// Sessions that were heard from since the last report to the leader, and whose connection has closed.
+    disconnected: BTreeMap<SessionId, i32>,
+    /// The time of the last report of active sessions to the leader.
+    reported_ms: u64,
+    to_leader: Vec<ToLeader>,
+    spare: Vec<VecDeque<Waiting>>,
+}
+
+impl LearnerState {
+    pub fn new(now: Instant) -> LearnerState {
+        LearnerState { reported_ms: now.millis(), ..LearnerState::default() }
+    }
+
+    /// Whether the learner is in sync with its leader and accepts clients.
+    pub fn is_serving(&self) -> bool {
+        self.is_serving
+    }
+
+    pub fn serve(&mut self) {
+        self.is_serving = true;
+    }
+
+    /// The number of requests in all queues.
+    pub fn waiting(&self) -> usize {
+        self.waiting
+    }
+
+    /// The metrics of a session's queue.
+    pub fn figures(&self, session: SessionId) -> SessionQueue {
+        let requests = self.queues.get(&session).map_or(0, |queue| queue.entries.len());
+        SessionQueue { requests, sessions: self.queues.len(), reads_after: 0 }
+    }
+
+    pub fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
+        into.append(&mut self.to_leader);
+    }
+
+    pub(super) fn send(&mut self, request: Forwarded, identities: Identities) {
+        self.to_leader.push(ToLeader::Request(request, identities));
+    }
+
+    /// Whether the session has a request in flight, so that its next one has to wait.
+    pub fn is_waiting(&self, session: SessionId) -> bool {
+        self.queues.contains_key(&session) && !mutant::on("learner-read-overtakes")
+    }
+
+    pub fn push(&mut self, session: SessionId, entry: Waiting) {
+        let spare = &mut self.spare;
+        let queue = self
+            .queues
+            .entry(session)
+            .or_insert_with(|| Queue { entries: spare.pop().unwrap_or_default(), matched: 0 });
+        queue.entries.push_back(entry);
+        self.waiting += 1;
+    }
+
+    /// Queues a sync and remembers its position among the syncs of all sessions.
+    pub(super) fn push_sync(&mut self, session: SessionId, request: Request) {
+        self.last_sync_number += 1;
+        self.syncs.push_back((session, self.last_sync_number));
+        self.push(session, Waiting::Sync { number: self.last_sync_number, request, done: false });
+    }
+
+    /// Assigns a proposal to the write that waits for it. Returns false if no client of this learner does.
+    pub fn match_proposal(&mut self, header: &TxnHeader) -> bool {
+        let Some(queue) = self.queues.get_mut(&SessionId(header.client_id)) else { return false };
+        while let Some(entry) = queue.entries.get(queue.matched) {
+            if let Waiting::Write { op, xid, .. } = entry {
+                let matches =
+                    *xid == header.cxid && (header.kind == op.number() || header.kind == kind::ERROR);
+                queue.matched += usize::from(matches);
+                return matches;
+            }
+            queue.matched += 1;
+        }
+        false
+    }
+
+    /// Takes the first entry of a session, whether it is ready or not.
+    pub fn pop(&mut self, session: SessionId) -> Option<Waiting> {
+        let queue = self.queues.get_mut(&session)?;
+        let entry = queue.entries.pop_front()?;
+        queue.matched = queue.matched.saturating_sub(1);
+        self.waiting -= 1;
+        if queue.entries.is_empty()
+            && let Some(empty) = self.queues.remove(&session)
+            && self.spare.len() < SPARE_QUEUES
+        {
+            self.spare.push(empty.entries);
+        }
+        Some(entry)
+    }
+
+    /// The first entry of a session, if it is a read.
+    pub fn first_read(&mut self, session: SessionId) -> Option<&mut Request> {
+        match self.queues.get_mut(&session)?.entries.front_mut()? {
+            Waiting::Read(request) => Some(request),
+            _ => None,
+        }
+    }
+
+    /// Whether the first entry of a session can be answered now.
+    pub fn is_ready(&self, session: SessionId) -> bool {
+        let first = self.queues.get(&session).and_then(|queue| queue.entries.front());
+        !matches!(first, None | Some(Waiting::Write { .. } | Waiting::Sync { done: false, .. }))
+    }
+
+    /// Leaves the ready entries of a session for a later step.
+    pub fn postpone(&mut self, session: SessionId) {
+        self.postponed.push_back(session);
+    }
+
+    #[inline]
+    pub fn has_postponed(&self) -> bool {
+        !self.postponed.is_empty()
+    }
+
+    pub fn pop_postponed(&mut self) -> Option<SessionId> {
+        self.postponed.pop_front()
+    }
+
+    /// The leader has answered a sync. Its client gets the reply when the tree has reached `zxid`.
+    pub fn sync_answered(&mut self, zxid: Zxid) {
+        self.answered_syncs.push_back(zxid);
+    }
+
+    /// The zxid that the tree has to reach for the oldest answered sync.
+    pub fn next_sync(&self) -> Option<Zxid> {
+        self.answered_syncs.front().copied()
+    }
+
+    /// Marks the oldest answered sync as done, and returns its session.
+    pub fn complete_sync(&mut self) -> Option<SessionId> {
+        self.answered_syncs.pop_front();
+        let (session, completed) = self.syncs.pop_front()?;
+        for entry in &mut self.queues.get_mut(&session)?.entries {
+            if let Waiting::Sync { number, done, .. } = entry
+                && *number == completed
+            {
+                *done = true;
+            }
+        }
+        Some(session)
+    }
+
+    /// Asks the leader whether `conn` may resume a session.
+    pub fn revalidate(&mut self, session: SessionId, timeout_ms: u32, conn: Arc<Conn>) {
+        self.renewals.entry(session).or_default().push_back((conn, timeout_ms));
+        self.to_leader.push(ToLeader::Revalidate(Touch { session, timeout: on_the_wire(timeout_ms) }));
+    }
+
+    /// Takes the connection that has waited longest for an answer about this session, and the timeout it asked for.
+    pub fn pop_renewal(&mut self, session: SessionId) -> Option<(Arc<Conn>, u32)> {
+        let queue = self.renewals.get_mut(&session)?;
+        let first = queue.pop_front();
+        if queue.is_empty() {
+            self.renewals.remove(&session);
+        }
+        first
+    }
+
+    /// Keeps a closed connection's session for the next report, if its client was heard from since the last one. The
+    /// session must live for its full timeout after the client's last request.
+    pub fn connection_closed(&mut self, conn: &Conn) {
+        if let Some(session) = conn.session()
+            && !session.is_local()
+            && session.heard_ms() >= self.reported_ms
+        {
+            self.disconnected.insert(session.id, on_the_wire(session.timeout_ms()));
+        }
+    }
+
+    /// The global sessions that were heard from since the last call, sorted by id.
+    pub fn touches<'a>(&mut self, conns: impl Iterator<Item = &'a Arc<Conn>>, now: Instant) -> Vec<Touch> {
+        let since = std::mem::replace(&mut self.reported_ms, now.millis());
+        let mut heard: Vec<Touch> = conns
+            .filter_map(|conn| conn.session())
+            .filter(|session| !session.is_local() && session.heard_ms() >= since)
+            .map(|session| Touch { session: session.id, timeout: on_the_wire(session.timeout_ms()) })
+            .collect();
+        let disconnected = std::mem::take(&mut self.disconnected).into_iter();
+        heard.extend(disconnected.map(|(session, timeout)| Touch { session, timeout }));
+        // The sort is stable, so a session that has reconnected is reported with the timeout of its new connection.
+        heard.sort_by_key(|touch| touch.session);
+        heard.dedup_by_key(|touch| touch.session);
+        heard
+    }
+
+    /// Stops serving and empties all queues. Returns the connection of each request, ordered by session so that equal
+    /// inputs give equal outputs.
+    pub fn stop(&mut self) -> Vec<Arc<Conn>> {
+        self.is_serving = false;
+        self.syncs.clear();
+        self.postponed.clear();
+        self.answered_syncs.clear();
+        self.renewals.clear();
+        self.to_leader.clear();
+        self.waiting = 0;
+        let mut queues: Vec<_> = std::mem::take(&mut self.queues).into_iter().collect();
+        queues.sort_unstable_by_key(|(session, _)| *session);
+        let entries = queues.into_iter().flat_map(|(_, queue)| queue.entries);
+        entries
+            .filter_map(|entry| match entry {
+                Waiting::Write { origin, .. } => origin.map(|origin| origin.conn),
+                Waiting::Sync { request, .. } | Waiting::Read(request) | Waiting::Refused(request, _) => {
+                    Some(request.conn)
+                }
+            })
+            .collect()
+    }
+}
+
+fn on_the_wire(timeout_ms: u32) -> i32 {
+    i32::try_from(timeout_ms).unwrap_or(i32::MAX)
+}

@@ -1,0 +1,157 @@
+//! Sessions as the core sees them: which connection holds each, and what their transactions do when they are applied.
+//! Timeouts are kept by the [`Tracker`](crate::session::Tracker), which the connection threads share.
+
+pub mod connect;
+mod expiry;
+pub mod local;
+
+pub use expiry::Expiry;
+
+use super::conn::{Conn, Phase};
+use super::context::Context;
+use super::observe::{Event, SessionEvent};
+use super::request::{Pending, Source};
+use super::shared::Shared;
+use super::store::Store;
+use crate::limits::{CLOSES_UNDER_WAY, WATCHES_SWEPT_AT_ONCE};
+use crate::session::{EXPIRED, IdSource};
+use crate::txn::Txn;
+use crate::types::{SessionId, mutant};
+use crate::watch::Watches;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+pub struct Sessions {
+    ids: IdSource,
+    /// The connection that holds each session on this server.
+    conns: HashMap<SessionId, Arc<Conn>>,
+    /// Closes that the server itself has proposed and not yet applied.
+    own_closes: usize,
+    /// Whether closed connections may have left watches in the table.
+    has_unswept_watches: bool,
+}
+
+impl Sessions {
+    pub fn new(ids: IdSource) -> Sessions {
+        Sessions { ids, conns: HashMap::new(), own_closes: 0, has_unswept_watches: false }
+    }
+
+    /// The connections that hold a session.
+    pub fn conns(&self) -> impl Iterator<Item = &Arc<Conn>> {
+        self.conns.values()
+    }
+
+    pub fn own_close_proposed(&mut self) {
+        self.own_closes += 1;
+    }
+
+    /// Whether the server may propose to close one more expired session.
+    fn may_close(&self) -> bool {
+        self.own_closes < CLOSES_UNDER_WAY || mutant::on("crowd-ends-at-once")
+    }
+
+    /// Whether [`Task::WatchSweep`](super::work::Task::WatchSweep) has work.
+    pub fn has_unswept_watches(&self) -> bool {
+        self.has_unswept_watches
+    }
+
+    /// Frees a batch of the watches of closed connections.
+    pub fn sweep_watches(&mut self, shared: &Shared) {
+        if self.has_unswept_watches {
+            self.has_unswept_watches = shared.watches.lock().sweep(WATCHES_SWEPT_AT_ONCE);
+        }
+    }
+}
+
+/// Forgets a connection whose socket is closed. Returns its session if that has to end with it.
+#[must_use]
+pub fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId> {
+    conn.set_phase(Phase::Closed);
+    cx.shared.conns.lock().remove(&conn.id);
+    {
+        let mut watches = cx.shared.watches.lock();
+        watches.remove_connection(conn.id);
+        cx.sessions.has_unswept_watches = watches.is_unswept();
+        if mutant::on("watches-go-at-once") {
+            watches.sweep(usize::MAX);
+        }
+    }
+    let id = conn.session_id();
+    // The client may have resumed the session on a new connection already.
+    cx.sessions.conns.get(&id).filter(|holder| holder.id == conn.id)?;
+    cx.sessions.conns.remove(&id);
+    if let Some(learner) = cx.role.learner_mut() {
+        learner.connection_closed(conn);
+    }
+    conn.is_turned_away().then_some(id)
+}
+
+/// Closes the connection that holds a session on this server, if there is one.
+pub fn disconnect(cx: &mut Context<'_>, id: SessionId, why: &'static str) {
+    if let Some(conn) = cx.sessions.conns.remove(&id) {
+        cx.drop_conn(&conn, why);
+    }
+}
+
+/// Closes every connection and forgets all watches.
+pub fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
+    let shared = cx.shared;
+    let mut conns: Vec<_> = std::mem::take(&mut *shared.conns.lock()).into_iter().collect();
+    // Equal inputs must give equal outputs.
+    conns.sort_unstable_by_key(|(id, _)| *id);
+    for (_, conn) in conns {
+        if conn.phase() != Phase::Closed {
+            cx.drop_conn(&conn, why);
+        }
+    }
+    cx.sessions.conns.clear();
+    cx.sessions.own_closes = 0;
+
+    // Freeing millions of watches here would delay the election, so another thread gets the whole table.
+    let empty = Watches::with_seed(shared.config.tree.hash_seed);
+    let watches = std::mem::replace(&mut *shared.watches.lock(), empty);
+    cx.sessions.has_unswept_watches = false;
+    if mutant::on("watches-go-before-election") {
+        cx.meter.charge(watches.count() as u64);
+    }
+    // The count leaves out the watches of closed connections.
+    let entries = if watches.is_unswept() { usize::MAX } else { watches.count() };
+    shared.discard(entries, watches);
+}
+
+/// Carries out what an applied transaction means for its session.
+#[inline]
+pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &Pending) {
+    let id = SessionId(pending.record.header.client_id);
+    match pending.record.txn {
+        // Leaders of earlier releases log this before they delete many ephemerals in several transactions.
+        Txn::CreateSession { timeout: EXPIRED } if store.sessions.contains_key(&id.0) => {
+            store.sessions.insert(id.0, EXPIRED);
+            // Its client must not see its own ephemerals go.
+            disconnect(cx, id, "its session ended");
+        }
+        Txn::CreateSession { timeout } => {
+            store.sessions.insert(id.0, timeout);
+            local::became_global(cx, id);
+            if let Some(origin) = pending.origin() {
+                cx.shared.note(&Event::Session { id, what: SessionEvent::Opened, conn: Some(&origin.conn) });
+            }
+        }
+        Txn::CloseSession { .. } => {
+            store.sessions.remove(&id.0);
+            if matches!(pending.source, Source::Own) {
+                cx.sessions.own_closes = cx.sessions.own_closes.saturating_sub(1);
+            }
+            cx.shared.sessions.lock().remove(id);
+            if let Some(leader) = cx.role.leader_mut() {
+                leader.session_ended(id);
+            }
+            // The connection that asked for the close stays open for its reply.
+            let requester = pending.origin().map(|origin| origin.conn.id);
+            if let Some(conn) = cx.sessions.conns.remove(&id).filter(|conn| Some(conn.id) != requester) {
+                cx.drop_conn(&conn, "its session ended");
+            }
+        }
+        _ => {}
+    }
+}
