@@ -30,3 +30,7 @@ pub const OUTGOING_PORTION: usize = 64 << 10;
 
 /// Paths of a setWatches that are looked at under one hold of the tree: about 0.5 ms.
 pub const WATCHES_SET_AT_ONCE: usize = 1024;
+
+/// Memory of the events that are kept for a reconnecting client until it has authenticated: about 5,000 events with
+/// usual paths and ACLs. Further events are dropped, as ZooKeeper drops all of them.
+pub const WITHHELD_EVENTS_BYTES: usize = 1 << 20;

@@ -12,6 +12,7 @@ mod local;
 mod login;
 mod long;
 mod order;
+mod reconnect;
 mod rights;
 mod roles;
 mod sessions;

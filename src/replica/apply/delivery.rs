@@ -10,7 +10,6 @@
 //!   request and applies nothing: no client sees the change, or its zxid, before its event, and no watch is added.
 
 use crate::auth::rules::event_bits;
-use crate::auth::{Caller, any_of, check_cost};
 use crate::limits::{CHANGES_AT_ONCE, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
 use crate::proto::event_frame;
 use crate::replica::conn::Conn;
@@ -163,7 +162,7 @@ impl Delivery {
             self.served += 1;
             cost += 1;
             let Some(conn) = conns.get(id) else { continue };
-            if !open && !may_hear(shared, conn, change, &mut cost) && !mutant::on("event-unfiltered") {
+            if !open && !conn.may_be_notified(shared, change, &mut cost) && !mutant::on("event-unfiltered") {
                 self.withheld += 1;
                 continue;
             }
@@ -180,12 +179,6 @@ impl Delivery {
         }
         cost
     }
-}
-
-fn may_hear(shared: &Shared, conn: &Conn, change: &Change<'_>, cost: &mut usize) -> bool {
-    let caller = Caller { providers: &shared.config.providers, identities: &conn.identities() };
-    *cost += check_cost(&change.acl, caller) as usize;
-    any_of(&change.acl, event_bits(change.kind), caller)
 }
 
 impl Shared {

@@ -90,6 +90,7 @@ fn request(
     if let Some(finish) = unproven(shared, conn, header.xid, op) {
         return finish;
     }
+    conn.track_reconnect(op);
     let served = op.filter(|op| serves(*op));
     // What keeps a session alive, or ends it, is never refused by a limit.
     let over_limit = over_limit && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
@@ -161,7 +162,7 @@ fn auth(shared: &Shared, conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
             refuse_auth(shared, conn, xid, &scheme, &why)
         }
         AuthOutcome::Added(ids) => {
-            conn.add_identities(ids);
+            conn.authenticate(shared, ids);
             shared.note(&Event::Authenticated { conn, scheme: &scheme, principal: None, refused: None });
             let zxid =
                 if mutant::on("zxid-in-auth-reply") { shared.store().tree.last_zxid() } else { Zxid::ZERO };

@@ -28,6 +28,11 @@ impl LoginState {
         self.login.read().clone()
     }
 
+    /// Whether the server has sent a token, so that the client owes another one or has authenticated.
+    pub(super) fn is_challenged(&self) -> bool {
+        self.challenged.load(Ordering::Relaxed)
+    }
+
     pub fn set_new_session(&self) {
         self.new_session.store(true, Ordering::Relaxed);
     }

@@ -9,6 +9,7 @@
 pub mod accept;
 pub mod login;
 mod login_state;
+mod withheld;
 
 use crate::auth::sasl::Login;
 use crate::auth::{Identities, address_identity};
@@ -26,6 +27,7 @@ use std::sync::atomic::{
     AtomicBool, AtomicI32, AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering,
 };
 use std::sync::{Arc, OnceLock};
+use withheld::WithheldEvents;
 
 /// How a connection's task learns that bytes wait for it.
 pub trait Wake: Send + Sync {
@@ -144,6 +146,7 @@ struct Busy {
     large: LargeRequests,
     /// Names of the children that it is listing, until they are complete.
     names: Option<Arc<ChildNames>>,
+    withheld: WithheldEvents,
 }
 
 /// Counters of the `cons` word. All relaxed: they are read for people.
@@ -206,6 +209,8 @@ pub struct Conn {
     has_large: AtomicBool,
     /// The last request that went to the core has a long answer.
     long_read: AtomicBool,
+    /// Whether events that it may not read are kept: see [`withheld`].
+    is_reconnecting: AtomicBool,
     busy: Mutex<Option<Box<Busy>>>,
     read_only_byte: AtomicBool,
     session: OnceLock<Arc<Session>>,
@@ -243,6 +248,7 @@ impl Conn {
             in_flight: AtomicU32::new(0),
             has_large: AtomicBool::new(false),
             long_read: AtomicBool::new(false),
+            is_reconnecting: AtomicBool::new(false),
             busy: Mutex::default(),
             read_only_byte: AtomicBool::new(true),
             session: OnceLock::new(),
@@ -416,8 +422,12 @@ impl Conn {
 
     /// The names that it is listing, for whoever makes more of them.
     pub(super) fn with_names<R>(&self, make: impl FnOnce(&mut Option<Arc<ChildNames>>) -> R) -> R {
+        self.with_busy(|busy| make(&mut busy.names))
+    }
+
+    fn with_busy<R>(&self, change: impl FnOnce(&mut Busy) -> R) -> R {
         let mut held = self.busy.lock();
-        let made = make(&mut held.get_or_insert_default().names);
+        let made = change(held.get_or_insert_default());
         release(&mut held);
         made
     }
@@ -570,7 +580,10 @@ impl Conn {
 
 /// Nobody needs it any more: its memory goes.
 fn release(held: &mut Option<Box<Busy>>) {
-    if held.as_ref().is_some_and(|busy| busy.large.waiting.is_empty() && busy.names.is_none()) {
+    if held
+        .as_ref()
+        .is_some_and(|busy| busy.large.waiting.is_empty() && busy.names.is_none() && busy.withheld.is_empty())
+    {
         *held = None;
     }
 }
