@@ -133,8 +133,8 @@ pub type Fixup = Result<Vec<Acl>, InvalidAcl>;
 pub struct InvalidAcl;
 
 /// Expands and checks a list that a client sends (`PrepRequestProcessor.fixupACL`): exact
-/// duplicates are removed, order is kept, `auth` becomes every authenticated identity. These take
-/// their bytes of `room`, which one request has for all its lists.
+/// duplicates are removed, order is kept, `auth` becomes every authenticated identity. The expanded entries
+/// may take up to `room` bytes, which is reduced by their size.
 pub fn fix_up(list: &[Acl], caller: Caller<'_>, room: &mut usize) -> Fixup {
     let mut seen = BTreeSet::new();
     let mut fixed = Vec::with_capacity(list.len());

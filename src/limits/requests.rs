@@ -11,10 +11,6 @@ pub const IDENTITIES: usize = 256;
 /// Bytes of these identities; past it AUTHFAILED.
 pub const IDENTITY_BYTES: usize = 64 << 10;
 
-/// What the `auth` entries of one request stand for, bytes as a transaction has them; past it INVALIDACL. Each stands
-/// for every identity of the connection, and a request has room for thousands of them.
-pub const AUTH_ENTRIES_BYTES: usize = 4 << 20;
-
 /// Size from which on requests under way count in [`OUTSTANDING_BYTES`]. Smaller ones are bounded by their number
 /// (`globalOutstandingLimit`).
 pub const LARGE_REQUEST: usize = 4 << 10;

@@ -27,6 +27,10 @@ pub struct ReplicaConfig {
     pub min_session_timeout: i32,
     /// Largest session time-out, ms.
     pub max_session_timeout: i32,
+    /// `jute.maxbuffer`, which is also the longest reply that a client with the same setting reads.
+    pub max_request: usize,
+    /// The longest transaction that ZooKeeper reads from a log or from its leader with the same settings.
+    pub max_transaction: usize,
     /// Digests, extended types.
     pub tree: TreeConfig,
     /// `enforceQuota`.
@@ -95,6 +99,8 @@ impl ReplicaConfig {
             epoch_end: Zxid::EPOCH_END,
             min_session_timeout: s.session.min_session_timeout,
             max_session_timeout: s.session.max_session_timeout,
+            max_request: s.limits.jute_maxbuffer,
+            max_transaction: s.limits.jute_maxbuffer.saturating_add(s.limits.jute_maxbuffer_extrasize),
             tree: TreeConfig {
                 digest: s.tree.digest_enabled,
                 extended_types: s.tree.extended_types_enabled,

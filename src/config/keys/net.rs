@@ -28,7 +28,7 @@ table! {
         "maxResponseCacheSize" "zookeeper.maxResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Entries of Java's cache of getData replies.";
         "maxGetChildrenResponseCacheSize" "zookeeper.maxGetChildrenResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Entries of Java's cache of getChildren replies.";
         "4lw.commands.whitelist" "zookeeper.4lw.commands.whitelist" LIST, "" "" WORKS, "Four-letter words that answer: names or *; srvr always does, isro too in read-only mode.";
-        "jute.maxbuffer.extrasize" "zookeeper.jute.maxbuffer.extrasize" raised(1024), "= jute.maxbuffer" "bytes" none("nothing is allocated for a record beyond the bytes that its frame or file has"), "What a record may take beyond jute.maxbuffer.";
+        "jute.maxbuffer.extrasize" "zookeeper.jute.maxbuffer.extrasize" raised(1024), "= jute.maxbuffer" "bytes" WORKS, "How much longer than jute.maxbuffer a transaction may be. Longer writes are refused, because ZooKeeper could not read them.";
         "" "java.net.preferIPv4Stack" BOOL, "false" "" WORKS, "Listen on IPv4 addresses only, except where a host has no local IPv4 address. Connections to other members try IPv4 first in either case.";
         "" "jute.maxbuffer" from(1), "1048575" "bytes" WORKS, "Largest client frame. Java reads it only as -D flag; here zoo.cfg has it too.";
     }

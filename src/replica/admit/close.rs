@@ -66,7 +66,15 @@ impl Admission<'_> {
         self.outstanding.unpin();
         self.outstanding.end_session(self.zxid, self.session.0, close.unrecorded);
         let paths = self.config.close_session_paths.then(|| txn::named(std::mem::take(&mut close.listed)));
-        CloseStep { record: Some(self.record(kind::CLOSE_SESSION, Txn::CloseSession { paths })), cost }
+        let record = if paths.as_deref().is_none_or(|paths| self.room.fits_paths(paths)) {
+            self.record(kind::CLOSE_SESSION, Txn::CloseSession { paths })
+        } else {
+            // Every version reads the close of ZooKeeper 3.5, which has no body, and deletes the ephemerals by their
+            // owner. It must have no digest either: a reader would take that for the list.
+            let header = self.header(kind::CLOSE_SESSION);
+            Record { header, txn: Txn::CloseSession { paths: None }, digest: None }
+        };
+        CloseStep { record: Some(record), cost }
     }
 
     /// Deletes ephemerals that have an outstanding change. Returns true when none is left.

@@ -63,6 +63,9 @@ impl Admission<'_> {
         let len = new.data.map_or(0, <[u8]>::len) as i64;
         self.quota(&path, len, 1)?;
         self.may_grow()?;
+        // The data with its length, and either the TTL or the ephemeral flag.
+        let kind_bytes = if matches!(new.kind, CreateKind::Ttl(_)) { 8 } else { 1 };
+        self.room.reserve_operation(&path, 4 + len as usize + kind_bytes)?;
         let cversion = parent.sequence.wrapping_add(1);
         // Most znodes have the list of their parent: one for both.
         let list = if *parent.acl == *acl { parent.acl.clone() } else { acl.as_slice().into() };

@@ -13,6 +13,7 @@ mod close;
 mod create;
 mod multi;
 mod reconfig;
+mod room;
 mod txn_pool;
 mod update;
 
@@ -20,6 +21,7 @@ pub(super) use changes::OutstandingChanges;
 pub(super) use close::OpenClose;
 pub(super) use multi::OpenMulti;
 pub use reconfig::Standing;
+pub(super) use room::Room;
 pub(super) use txn_pool::TxnPool;
 
 use super::config::ReplicaConfig;
@@ -52,8 +54,7 @@ pub(super) struct Admission<'a> {
     pub checked: OnceCell<Result<(), Refusal>>,
     pub identities: &'a [Id],
     pub checks: &'a AclChecks,
-    /// Bytes that the `auth` entries of the request may still stand for.
-    pub auth_room: usize,
+    pub room: Room,
     /// Is the session held by another server than the one that asks?
     pub moved: bool,
     /// Is this the leader of an ensemble?
@@ -197,16 +198,17 @@ impl Admission<'_> {
         Caller { providers: &self.config.providers, identities: self.identities }
     }
 
-    /// A client's list as it will stand. The usual one is not copied.
+    /// The ACL that is stored for a client's list. The most common list is not copied.
     fn fix_up(&mut self, list: Vec<Acl>) -> Result<Vec<Acl>, Refusal> {
-        if let [only] = list.as_slice()
-            && only.id.scheme == "world"
-            && only.id.id == "anyone"
-        {
-            return Ok(list);
-        }
-        let caller = Caller { providers: &self.config.providers, identities: self.identities };
-        fix_up(&list, caller, &mut self.auth_room).map_err(|_| Code::InvalidAcl.into())
+        let acl = match list.as_slice() {
+            [only] if only.id.scheme == "world" && only.id.id == "anyone" => list,
+            _ => {
+                let mut expansion = self.config.max_request;
+                fix_up(&list, self.caller(), &mut expansion).map_err(|_| Code::InvalidAcl)?
+            }
+        };
+        self.room.reserve_acl(self.config, &acl)?;
+        Ok(acl)
     }
 
     /// Does the list allow the caller what the rule of `op` asks for?

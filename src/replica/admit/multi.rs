@@ -8,7 +8,7 @@
 //! * A part that cannot be read, or that is no write, fails the whole request, also behind a refusal.
 
 use super::changes::Mark;
-use super::{Admission, Admitted, NO_ROOM, Refusal};
+use super::{Admission, Admitted, NO_ROOM, Refusal, Room};
 use crate::auth::rules::{PartOf, part_of};
 use crate::error::Code;
 use crate::proto::MultiCursor;
@@ -25,7 +25,7 @@ pub struct OpenMulti {
     progress: Progress,
     frame: Bytes,
     checked: OnceCell<Result<(), Refusal>>,
-    auth_room: usize,
+    room: Room,
     wall_ms: i64,
 }
 
@@ -48,7 +48,7 @@ impl Admission<'_> {
 
     /// Takes the next step of a multi.
     pub fn resume(&mut self, open: OpenMulti) -> Admitted {
-        (self.checked, self.auth_room, self.wall_ms) = (open.checked, open.auth_room, open.wall_ms);
+        (self.checked, self.room, self.wall_ms) = (open.checked, open.room, open.wall_ms);
         self.multi_step(open.progress, &open.frame)
     }
 
@@ -59,8 +59,8 @@ impl Admission<'_> {
         if is_read && fails && mutant::on("multi-partial") {
             multi.parts.truncate(1);
         } else if !is_read || fails && !self.take_back(&mut multi, most) {
-            let (checked, auth_room, wall_ms) = (self.checked.clone(), self.auth_room, self.wall_ms);
-            let open = OpenMulti { progress: multi, frame: frame.clone(), checked, auth_room, wall_ms };
+            let (checked, room, wall_ms) = (self.checked.clone(), self.room, self.wall_ms);
+            let open = OpenMulti { progress: multi, frame: frame.clone(), checked, room, wall_ms };
             return Admitted::Open(Box::new(open));
         }
         self.outstanding.keep(multi.mark);

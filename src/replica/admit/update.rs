@@ -29,6 +29,7 @@ impl Admission<'_> {
         if node.children > 0 {
             return Err(Code::NotEmpty.into());
         }
+        self.room.reserve_operation(path, 0)?;
         let (parent, digest) = (parent.into_owned(), node.digest);
         self.note_delete((path, at, digest), (parent_path, from, parent), mark);
         Ok(SubTxn { kind: kind::DELETE, txn: Txn::Delete { path: self.txn_pool.path(path) } })
@@ -84,6 +85,7 @@ impl Admission<'_> {
         self.quota(path, len - node.data_len, 0)?;
         let version = next_version(node.stat.version, version)?;
         self.may_grow()?;
+        self.room.reserve_operation(path, 4 + len as usize)?;
         let stat = StatPersisted { version, mtime: self.wall_ms, mzxid: self.zxid.0, ..node.stat };
         let digest = digest::of(path, data, &stat);
         let owned = if let Cow::Owned(node) = node { Some(node) } else { None };
@@ -108,6 +110,7 @@ impl Admission<'_> {
         self.require(&node.acl, OpCode::SetAcl)?;
         let version = next_version(node.stat.aversion, version)?;
         self.may_grow()?;
+        self.room.reserve_operation(path, 0)?;
         let (stat, before) = (StatPersisted { aversion: version, ..node.stat }, node.digest);
         let mut after = node.into_owned().with_stat(stat);
         after.acl = acl.as_slice().into();
@@ -121,6 +124,7 @@ impl Admission<'_> {
         let node = self.outstanding.get(&self.store.tree, path, self.outstanding.spot(path))?;
         self.require(&node.acl, OpCode::Check)?;
         let version = next_version(node.stat.version, version)?;
+        self.room.reserve_operation(path, 0)?;
         Ok(SubTxn { kind: kind::CHECK, txn: Txn::Check { path: self.txn_pool.path(path), version } })
     }
 }

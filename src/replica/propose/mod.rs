@@ -14,7 +14,7 @@ mod proposer;
 pub use open::Deferred;
 pub use proposer::Proposer;
 
-use super::admit::{Admission, Admitted};
+use super::admit::{Admission, Admitted, Room};
 use super::apply::{Applier, Entry};
 use super::context::Context;
 use super::input::StorageState;
@@ -25,7 +25,6 @@ use super::role::Owner;
 use super::session::local;
 use crate::auth::AclChecks;
 use crate::error::Code;
-use crate::limits::AUTH_ENTRIES_BYTES;
 use crate::proto::OpCode;
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::stages::StageTimes;
@@ -203,7 +202,7 @@ impl Admitter {
             session: requester.session,
             checked: OnceCell::new(),
             identities: requester.identities,
-            auth_room: AUTH_ENTRIES_BYTES,
+            room: Room::new(&shared.config),
             moved: requester.moved,
             leads: leader.is_some(),
             xid: requester.xid,

@@ -2,9 +2,7 @@
 
 use super::*;
 use crate::auth::DigestAlgorithm;
-use crate::limits::{
-    AUTH_ENTRIES_BYTES, CLOSE_PATHS_BYTES, IDENTITIES, IDENTITY_BYTES, OUTGOING_HARD, OUTSTANDING_BYTES,
-};
+use crate::limits::{CLOSE_PATHS_BYTES, IDENTITIES, IDENTITY_BYTES, OUTGOING_HARD, OUTSTANDING_BYTES};
 
 fn digests() -> World {
     World::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1))
@@ -54,7 +52,7 @@ fn auth_entries_do_not_grow_without_bound() {
         Request::Create { kind: CreateKind::Create, path, data: None, acl, flags: 0 }
     };
     assert_eq!(w.ask(&c, OpCode::Create, &new("/few", 10)).0.err, 0);
-    let many = i32::try_from(AUTH_ENTRIES_BYTES / IDENTITIES / 150).unwrap();
+    let many = i32::try_from(w.shared.config().max_transaction / IDENTITIES / 150).unwrap();
     assert_eq!(w.ask(&c, OpCode::Create, &new("/many", many)).0.err, Code::InvalidAcl.number());
     let set = Request::SetAcl { path: "/few".into(), acl: list(many), version: -1 };
     assert_eq!(w.ask(&c, OpCode::SetAcl, &set).0.err, Code::InvalidAcl.number());
@@ -89,6 +87,68 @@ fn a_session_with_many_long_ephemerals_ends_by_a_short_transaction() {
     assert!(w.notes.0.lock().is_empty(), "the digest of the tree is what was foreseen");
     let store = w.shared.store();
     assert!(paths.iter().all(|path| store.tree.get(path).is_none()));
+}
+
+/// Sends a request, and returns its error code and the length of the longest transaction that it caused.
+fn logged(w: &mut World, conn: &Arc<Conn>, op: OpCode, request: &Request<'_>) -> (i32, usize) {
+    w.send(conn, 9, op, request);
+    while w.node.is_admitting() {
+        w.node.handle_timeout(w.now);
+    }
+    let mut appends = Vec::new();
+    w.node.take_appends(&mut appends);
+    w.unsynced = appends.last().map(|last| last.zxid);
+    w.work_off();
+    let code = headers(&w.frames(conn)).pop().expect("a reply").1;
+    (code, appends.iter().map(|proposal| proposal.bytes.len()).max().expect("a transaction"))
+}
+
+fn with_small_buffers() -> World {
+    World::new(|config| (config.max_request, config.max_transaction) = (4096, 5120))
+}
+
+#[test]
+fn a_multi_is_accepted_up_to_the_size_that_zookeeper_reads() {
+    let mut w = with_small_buffers();
+    let c = w.connect();
+    prove(&mut w, &c, &"u".repeat(100));
+    let acl = vec![Acl { perms: perms::ALL, id: Id::new("auth", "") }];
+    let sequential =
+        Request::Create { kind: CreateKind::Create, path: "/n".into(), data: None, acl, flags: 2 };
+    let mut longest = 0;
+    for creates in 1..40 {
+        let mut parts = vec![MultiOp { op: OpCode::Create, request: sequential.clone() }; creates];
+        parts.push(MultiOp { op: OpCode::SetData, request: set("/", &[7; 300]) });
+        longest = longest.max(logged(&mut w, &c, OpCode::Multi, &Request::Multi(parts)).1);
+    }
+    assert!((5120 - 200..=5120).contains(&longest), "{longest}");
+    assert!(w.notes.0.lock().is_empty(), "the refused multis have left no change");
+}
+
+#[test]
+fn an_acl_that_no_client_could_read_back_is_refused() {
+    let mut w = with_small_buffers();
+    let c = w.connect();
+    prove(&mut w, &c, &"u".repeat(2100));
+    let own = Acl { perms: perms::ALL, id: Id::new("auth", "") };
+    let other = Acl { perms: perms::ALL, id: Id::new("digest", format!("{}:x", "v".repeat(2100))) };
+    let request = Request::SetAcl { path: "/".into(), acl: vec![own, other], version: -1 };
+    assert_eq!(logged(&mut w, &c, OpCode::SetAcl, &request).0, Code::InvalidAcl.number());
+}
+
+#[test]
+fn a_close_whose_list_is_too_long_for_zookeeper_has_none() {
+    let mut w = with_small_buffers();
+    let c = w.connect();
+    let paths = [1, 2, 3].map(|n| format!("/{n}{}", "e".repeat(2000)));
+    for path in &paths {
+        assert_eq!(w.create(&c, path, 1), 0);
+    }
+    assert_eq!(logged(&mut w, &c, OpCode::CloseSession, &Request::CloseSession), (0, 32), "only a header");
+    assert!(paths.iter().all(|path| w.shared.store().tree.get(path).is_none()));
+    let next = w.connect();
+    assert_eq!(w.create(&next, "/after", 0), 0);
+    assert!(w.notes.0.lock().is_empty(), "later digests still agree");
 }
 
 #[test]
