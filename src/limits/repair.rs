@@ -51,3 +51,7 @@ pub const AUDIT_EXAMPLES: usize = 10;
 
 /// Most different identities that an ACL audit counts; the rest is counted together.
 pub const AUDIT_IDENTITIES: usize = 10_000;
+
+/// How long a ZooKeeper leader's digests may stay wrong after a write to the root, ms. They are right again when that
+/// leader has no write pending for a moment. A mismatch that lasts longer is treated as a difference of the tree.
+pub const MISPREDICTION_MS: u64 = 60_000;

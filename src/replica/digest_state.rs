@@ -1,16 +1,16 @@
-//! When the tree differs from what a transaction's digest says it must be.
+//! What happens when the tree differs from a transaction's digest.
 //!
-//! A member that differs serves nobody from that transaction on and says so: it keeps the evidence
-//! and learns everything anew from its leader. A standalone server only tells, as ZooKeeper does:
-//! nobody else has its data.
+//! A member stops serving at that transaction, keeps the evidence, and fetches a snapshot from its leader. A standalone
+//! server only reports the difference, as ZooKeeper does, because no other copy of its data exists.
 //!
 //! # Invariants
 //!
-//! * A state that was streamed under traffic is of several moments until the leader says that all is
-//!   sent: until then digests say nothing and are not compared.
-//! * Learning anew is tried once for a difference that was there from the start: whoever gets the
-//!   same difference again from its leader reports it and serves, as ZooKeeper does.
+//! * A snapshot that was streamed under traffic is fuzzy until the leader says that the learner is up to date. Digests
+//!   are not compared before that.
+//! * If a member differs again before its new state has ever matched a digest, another snapshot would not help. It
+//!   reports the difference and serves, as ZooKeeper does.
 
+use super::digest_check::{DigestCheck, Verdict};
 use super::observe::Event;
 use super::role::RoleState;
 use super::shared::Shared;
@@ -66,57 +66,71 @@ impl fmt::Display for Divergence {
 #[derive(Debug, Default)]
 pub(super) struct DigestState {
     fuzzy: bool,
-    /// The last transaction of a state that was of several moments.
+    /// The last transaction that the fuzzy snapshot may already contain.
     fuzzy_upto: Zxid,
     agreed: Option<Zxid>,
+    check: DigestCheck,
+    /// Only the first misprediction is logged, because a client can cause any number of them.
+    misprediction_reported: bool,
     relearned: bool,
     lost: Option<Box<Divergence>>,
 }
 
 impl DigestState {
-    /// Compares the tree with the digest of the transaction that was just applied. Returns false if the node must stop.
+    /// Checks the tree after `record` was applied. Returns false if the node must stop applying and serving.
     pub fn verify(&mut self, shared: &Shared, role: &RoleState, store: &Store, record: &Record) -> bool {
-        let Some(d) = record.digest.filter(|d| d.version == DIGEST_VERSION) else { return true };
-        let fuzzy = self.fuzzy || record.header.zxid <= self.fuzzy_upto;
-        if !shared.config.tree.digest || fuzzy {
+        let Some(recorded) = record.digest.filter(|d| d.version == DIGEST_VERSION) else { return true };
+        if !shared.config.tree.digest {
+            return true;
+        }
+        let zxid = record.header.zxid;
+        self.check.observe(record);
+        if self.fuzzy || zxid <= self.fuzzy_upto {
             return true;
         }
         if self.is_lost() {
             return false;
         }
-        let (zxid, found) = (record.header.zxid, store.tree.digest());
-        if found == d.digest {
-            self.agreed = Some(zxid);
-            return true;
+        match self.check.compare(record, recorded.digest, &store.tree) {
+            Verdict::Equal => self.agreed = Some(zxid),
+            Verdict::Mispredicted if self.misprediction_reported => {}
+            Verdict::Mispredicted => {
+                self.misprediction_reported = true;
+                shared.note(&Event::DigestMispredicted { zxid });
+            }
+            Verdict::Different => {
+                let found = store.tree.digest();
+                shared.note(&Event::DigestMismatch { zxid, expected: recorded.digest, found });
+                let only_reports = role.is_standalone() || mutant::on("difference-served");
+                return only_reports || !self.differs(record, recorded.digest, found);
+            }
         }
-        shared.note(&Event::DigestMismatch { zxid, expected: d.digest, found });
-        let alone = role.is_standalone() || mutant::on("difference-served");
-        alone || !self.differs(record, d.digest, found)
+        true
     }
 
     pub fn divergence(&self) -> Option<&Divergence> {
         self.lost.as_deref()
     }
 
-    /// Did the tree differ?
+    /// Whether the tree has diverged.
     pub fn is_lost(&self) -> bool {
         self.lost.is_some()
     }
 
-    /// The state is replaced; whether it is of one moment is not known yet.
+    /// The tree was replaced by one that may be fuzzy.
     pub fn replaced(&mut self) {
         let relearned = self.relearned || self.lost.is_some();
         *self = DigestState { fuzzy: true, relearned, ..DigestState::default() };
     }
 
-    /// Behind `committed`, which may not be applied yet, the state is of one moment.
+    /// The tree is exact after `committed`, which may not be applied yet.
     pub fn exact(&mut self, committed: Zxid) {
         if std::mem::take(&mut self.fuzzy) {
             self.fuzzy_upto = committed;
         }
     }
 
-    /// The tree differs from what this transaction says. False if that is to be lived with.
+    /// Records a difference after this transaction. Returns false if the member serves in spite of it.
     pub fn differs(&mut self, record: &Record, recorded: i64, computed: i64) -> bool {
         if self.relearned && self.agreed.is_none() {
             return false;

@@ -33,6 +33,7 @@ mod audit;
 mod config;
 mod conn;
 mod context;
+mod digest_check;
 mod digest_state;
 mod input;
 mod io;

@@ -140,6 +140,11 @@ pub enum Event<'a> {
         /// Of the tree.
         found: i64,
     },
+    /// The transaction's digest is wrong in a way that is known of ZooKeeper leaders. The tree is not in doubt.
+    DigestMispredicted {
+        /// At this zxid.
+        zxid: Zxid,
+    },
     /// A connection is closed by decision of the node.
     Dropped {
         /// The connection.

@@ -9,6 +9,7 @@
 //! * ZooKeeper may name a transaction while it is in the middle of the next one, which the snapshot then holds in part.
 //!   So a trailer that does not fit is taken back as soon as a later digest, which is one of everything, fits.
 
+use super::digest_check::{DigestCheck, Verdict};
 use super::input::Recovered;
 use crate::tree::{Changes, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
@@ -36,6 +37,7 @@ pub struct Rebuild {
     sessions: HashMap<i64, i32>,
     /// The snapshot's own digest and the zxid at which the state must show it.
     trailer: Option<(Zxid, i64)>,
+    check: DigestCheck,
     differences: Vec<DigestDifference>,
     /// The only difference so far is that of the trailer.
     doubted: bool,
@@ -51,6 +53,7 @@ impl Rebuild {
             tree: None,
             sessions: HashMap::new(),
             trailer: None,
+            check: DigestCheck::default(),
             differences: Vec::new(),
             doubted: false,
             transactions: 0,
@@ -125,19 +128,21 @@ impl Rebuild {
         tree.apply(&record.header, &record.txn, &mut Changes::default());
         self.transactions += 1;
         let computed = tree.digest();
-        let exact = self.trailer.is_none();
+        self.check.observe(record);
+        let is_comparable = config.digest && self.trailer.is_none();
+        let recorded = record.digest.filter(|d| is_comparable && d.version == DIGEST_VERSION);
+        let compared = recorded.map(|d| (d.digest, self.check.compare(record, d.digest, tree)));
         self.compare_trailer(zxid, computed);
-        if let Some(d) = record.digest
-            && config.digest
-            && exact
-            && d.version == DIGEST_VERSION
-        {
-            if d.digest != computed {
-                self.differ(zxid, d.digest, computed);
-            } else if self.doubted {
-                self.differences.clear();
+        match compared {
+            Some((recorded, Verdict::Different)) => {
+                self.differ(zxid, recorded, computed);
+                self.doubted = false;
             }
-            self.doubted = false;
+            Some((_, Verdict::Equal)) if self.doubted => {
+                self.differences.clear();
+                self.doubted = false;
+            }
+            _ => {}
         }
         Ok(())
     }

@@ -15,6 +15,7 @@ mod matrix;
 mod migration;
 mod observers;
 mod reconfiguration;
+mod root_digest;
 mod session;
 mod workload;
 

@@ -19,11 +19,11 @@ const PIPELINE: u64 = 12;
 const FOLLOWER: u64 = 1;
 const OBSERVER: u64 = 4;
 
-const PERSISTENT: i32 = 0;
+pub const PERSISTENT: i32 = 0;
 const EPHEMERAL: i32 = 1;
 const SEQUENTIAL: i32 = 2;
 
-const OK: Expect = Expect::Code(0);
+pub const OK: Expect = Expect::Code(0);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Cell {
@@ -255,7 +255,7 @@ impl<'a> Client<'a> {
 }
 
 /// The record of a create, which is also that of a create2.
-fn create(path: &str, flags: i32) -> Request<'_> {
+pub fn create(path: &str, flags: i32) -> Request<'_> {
     Request::Create {
         kind: CreateKind::Create,
         path: path.into(),
@@ -265,7 +265,7 @@ fn create(path: &str, flags: i32) -> Request<'_> {
     }
 }
 
-fn set(path: &str, version: i32) -> Request<'_> {
+pub fn set(path: &str, version: i32) -> Request<'_> {
     Request::SetData { path: path.into(), data: Some(b"y"), version }
 }
 
@@ -273,7 +273,7 @@ fn delete(path: &str) -> Request<'_> {
     Request::Delete { path: path.into(), version: -1 }
 }
 
-fn multi(parts: &[(OpCode, Request<'_>)]) -> Vec<u8> {
+pub fn multi(parts: &[(OpCode, Request<'_>)]) -> Vec<u8> {
     let mut record = Vec::new();
     for (op, request) in parts {
         write_multi_header(&mut record, op.number(), -1);

@@ -350,6 +350,26 @@ fn a_replica_that_differs_serves_nobody_until_its_state_is_replaced() {
 }
 
 #[test]
+fn a_wrong_digest_after_a_write_to_the_root_is_tolerated_until_it_lasts_too_long() {
+    let mut e = Ensemble::plain(2);
+    let c = e.connect(1);
+    let set_root = Request::SetData { path: "/".into(), data: None, version: -1 };
+    assert_eq!(e.ask(1, &c, OpCode::SetData, &set_root), 0);
+    let w = &mut e.members[1];
+    let written = w.shared.store().tree.get("/").unwrap().stat().mtime;
+    let limit = crate::limits::MISPREDICTION_MS as i64;
+    for (delay, diverges) in [(0, false), (limit, false), (limit + 1, true)] {
+        let zxid = Zxid(w.node.last_proposed().0 + 1);
+        let mut record = crate::txn::decode(&lie(zxid).bytes).unwrap();
+        record.header.time = written + delay;
+        w.node.proposed(&Proposal { zxid, bytes: record.to_bytes().into() }, w.now).unwrap();
+        w.node.handle_committed(zxid, w.now);
+        assert_eq!(w.node.divergence().is_some(), diverges, "after {delay} ms");
+        assert_eq!(c.phase() == Phase::Closed, diverges, "after {delay} ms");
+    }
+}
+
+#[test]
 fn a_state_streamed_under_traffic_is_not_judged_before_all_of_it_is_there() {
     let mut w = World::member(2, |_| {});
     w.node.learn(w.now);

@@ -195,6 +195,9 @@ impl Observe for Observer {
                 self.metrics.digest_mismatches_count.inc();
                 error!(%zxid, expected, found, "bug: the tree's digest differs from the transaction's");
             }
+            Event::DigestMispredicted { zxid } => {
+                info!(%zxid, "ignoring a wrong digest: a ZooKeeper leader miscalculates it after a write to /");
+            }
             Event::Dropped { conn, why } => {
                 if let Some(suppressed) = self.drop_lines.passes(clock::mono()) {
                     info!(session = %conn.session_id(), peer = %conn.peer, suppressed, "connection dropped: {why}");

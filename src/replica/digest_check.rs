@@ -1,0 +1,202 @@
+//! Compares the tree with the digests that a leader recorded in its transactions.
+//!
+//! A ZooKeeper leader (3.6 and later) predicts each digest from the changes that it has proposed but not yet applied.
+//! It files a write to the root under `/`, and the root's change as the parent of a top-level znode under the empty
+//! path. While both are pending, one does not see the other and the predicted digest is wrong, although every tree is
+//! right. Each later prediction builds on the previous one, so it is wrong by the same offset. The error disappears as
+//! soon as the leader has nothing pending, because it then starts from its tree again.
+//!
+//! A mismatch is attributed to the leader only if it has exactly this shape:
+//!
+//! * It begins within [`MISPREDICTION_MS`] of a write to the root's data or ACL.
+//! * The offset appears, and changes, only at transactions that change the root.
+//! * It ends within [`MISPREDICTION_MS`].
+//!
+//! A tree that really differs breaks one of these rules, at the latest the third. Times are those in the transactions,
+//! so replaying a log gives the same verdicts as following the leader did.
+
+use crate::limits::MISPREDICTION_MS;
+use crate::tree::Tree;
+use crate::txn::{Record, Txn};
+
+/// The result of comparing the tree with a transaction's digest.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Verdict {
+    Equal,
+    /// The recorded digest is wrong in the way that the module describes, and says nothing about the tree.
+    Mispredicted,
+    Different,
+}
+
+/// The outcome of the previous comparison.
+#[derive(Clone, Copy, Debug, Default)]
+enum Previous {
+    /// There was none, so a misprediction may already be in progress.
+    #[default]
+    Unknown,
+    Equal,
+    Mispredicted {
+        /// The recorded digest minus the tree's.
+        offset: i64,
+        /// Time of the first transaction with a wrong digest.
+        since: i64,
+    },
+    Different,
+}
+
+/// Follows one sequence of transactions.
+#[derive(Debug, Default)]
+pub(super) struct DigestCheck {
+    previous: Previous,
+    /// Time of the last change of the root's ACL. The root's stat has a time only for its data.
+    root_acl_time: Option<i64>,
+}
+
+impl DigestCheck {
+    /// Takes note of an applied transaction, whether or not its digest is compared.
+    pub fn observe(&mut self, record: &Record) {
+        if sets_root_acl(&record.txn) {
+            self.root_acl_time = Some(record.header.time);
+        }
+    }
+
+    /// Compares the digest `recorded` in a transaction with the tree after that transaction.
+    pub fn compare(&mut self, record: &Record, recorded: i64, tree: &Tree) -> Verdict {
+        let offset = recorded.wrapping_sub(tree.digest());
+        if offset == 0 {
+            self.previous = Previous::Equal;
+            return Verdict::Equal;
+        }
+        let time = record.header.time;
+        let since = match self.previous {
+            Previous::Unknown if self.was_root_written_near(time, tree) => Some(time),
+            Previous::Equal if changes_root(&record.txn) && self.was_root_written_near(time, tree) => {
+                Some(time)
+            }
+            Previous::Mispredicted { offset: before, since }
+                if offset == before || changes_root(&record.txn) =>
+            {
+                Some(since)
+            }
+            _ => None,
+        };
+        if let Some(since) = since.filter(|since| is_near(*since, time)) {
+            self.previous = Previous::Mispredicted { offset, since };
+            Verdict::Mispredicted
+        } else {
+            self.previous = Previous::Different;
+            Verdict::Different
+        }
+    }
+
+    fn was_root_written_near(&self, time: i64, tree: &Tree) -> bool {
+        let root = tree.get("/").map(|root| root.persisted());
+        let data_time = root.filter(|stat| stat.mzxid != 0).map(|stat| stat.mtime);
+        [data_time, self.root_acl_time].into_iter().flatten().any(|written| is_near(written, time))
+    }
+}
+
+/// The leader's wall clock may be set back, so the order of the two times does not matter.
+fn is_near(one: i64, other: i64) -> bool {
+    one.abs_diff(other) <= MISPREDICTION_MS
+}
+
+fn sets_root_acl(txn: &Txn) -> bool {
+    match txn {
+        Txn::SetAcl { path, .. } => path == "/",
+        Txn::Multi(parts) => parts.iter().any(|part| sets_root_acl(&part.txn)),
+        _ => false,
+    }
+}
+
+/// Whether the transaction writes the root, or adds or removes one of its children.
+fn changes_root(txn: &Txn) -> bool {
+    let is_top_level = |path: &str| path.rfind('/') == Some(0);
+    match txn {
+        Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => path == "/",
+        Txn::Create(new) | Txn::CreateTtl(new, _) | Txn::CreateContainer(new) => is_top_level(&new.path),
+        Txn::Delete { path } => is_top_level(path),
+        // A close without a list may have deleted any ephemeral.
+        Txn::CloseSession { paths } => {
+            paths.as_ref().is_none_or(|paths| paths.iter().any(|path| is_top_level(path)))
+        }
+        Txn::Multi(parts) => parts.iter().any(|part| changes_root(&part.txn)),
+        Txn::CreateSession { .. } | Txn::Check { .. } | Txn::Error { .. } => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Verdict::{Different, Equal, Mispredicted};
+    use super::*;
+    use crate::tree::{Changes, TreeConfig};
+    use crate::txn::{CreateTxn, TxnHeader};
+    use crate::types::{Acl, Zxid};
+
+    const LATE: i64 = MISPREDICTION_MS as i64 + 1;
+
+    fn create(path: &str) -> Txn {
+        let acl = vec![Acl::open()];
+        Txn::Create(CreateTxn { path: path.to_owned(), acl, parent_cversion: -1, ..CreateTxn::default() })
+    }
+
+    fn set(path: &str) -> Txn {
+        Txn::SetData { path: path.to_owned(), data: None, version: 1 }
+    }
+
+    fn close(path: &str) -> Txn {
+        Txn::CloseSession { paths: Some(vec![path.to_owned()]) }
+    }
+
+    /// The verdict on the last of these transactions, each with its time and the error of its digest.
+    fn verdict(history: &[(Txn, i64, i64)]) -> Verdict {
+        let mut tree = Tree::new(TreeConfig::default());
+        let mut check = DigestCheck::default();
+        let mut last = Equal;
+        for (zxid, (txn, time, offset)) in (1..).zip(history) {
+            let header = TxnHeader { zxid: Zxid(zxid), time: *time, ..TxnHeader::default() };
+            let record = Record { header, txn: txn.clone(), digest: None };
+            tree.apply(&record.header, &record.txn, &mut Changes::default());
+            check.observe(&record);
+            assert_ne!(last, Different, "before transaction {zxid}");
+            last = check.compare(&record, tree.digest() + offset, &tree);
+        }
+        last
+    }
+
+    #[test]
+    fn a_write_to_the_root_and_a_top_level_change_may_miss_each_other() {
+        let set_acl = Txn::SetAcl { path: "/".to_owned(), acl: vec![Acl::open()], version: 1 };
+        for write in [set("/"), set_acl] {
+            for change in [create("/b"), Txn::Delete { path: "/a".to_owned() }, close("/a")] {
+                for (first, second) in [(&write, &change), (&change, &write)] {
+                    let history = [(create("/a"), 0, 0), (first.clone(), 0, 0), (second.clone(), 1, 7)];
+                    assert_eq!(verdict(&history), Mispredicted, "{history:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_mismatch_needs_a_recent_write_to_the_root_and_a_change_of_the_root() {
+        assert_eq!(verdict(&[(create("/a"), 0, 7)]), Different);
+        assert_eq!(verdict(&[(create("/a"), 0, 0), (create("/b"), 0, 7)]), Different);
+        assert_eq!(verdict(&[(set("/"), 0, 0), (create("/a"), LATE, 7)]), Different);
+        for other in [set("/a"), create("/a/b"), close("/a/b")] {
+            assert_eq!(verdict(&[(create("/a"), 0, 0), (set("/"), 0, 0), (other, 0, 7)]), Different);
+        }
+    }
+
+    #[test]
+    fn the_offset_changes_only_with_the_root_and_does_not_last() {
+        let after_race = |txn, time, offset| {
+            verdict(&[(create("/a"), 0, 0), (set("/"), 0, 7), (set("/"), LATE / 2, 8), (txn, time, offset)])
+        };
+        assert_eq!(after_race(set("/a"), LATE - 1, 8), Mispredicted);
+        assert_eq!(after_race(create("/b"), LATE - 1, 9), Mispredicted);
+        assert_eq!(after_race(set("/a"), LATE, 0), Equal);
+        assert_eq!(after_race(set("/a"), LATE - 1, 9), Different);
+        assert_eq!(after_race(set("/a"), LATE, 8), Different);
+        assert_eq!(after_race(set("/"), LATE, 9), Different);
+    }
+}
