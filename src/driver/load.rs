@@ -12,13 +12,13 @@ use crate::replica::{DigestDifference, Rebuild, Recovered};
 use crate::storage::ZxidDigest;
 use crate::storage::names::SnapshotFile;
 use crate::storage::{
-    Dirs, Epochs, Fresh, Loader, Notice, Result, Rules, SnapshotInfo, SnapshotVisitor, Storage, StorageError,
-    recover,
+    Database, Dirs, Epochs, Fresh, Loader, Notice, Result, Rules, SnapshotInfo, SnapshotVisitor, Storage,
+    StorageError, recover,
 };
 use crate::tree::TreeConfig;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{DIGEST_VERSION, Record};
-use crate::types::{Zxid, mutant};
+use crate::types::Zxid;
 use crate::zab::{Promises, Proposal};
 use std::collections::VecDeque;
 
@@ -28,7 +28,7 @@ pub struct Start<D: Disk> {
     pub recovered: Recovered,
     /// Goes on behind them.
     pub storage: Storage<D>,
-    /// The last zxid; -1 for an empty database that must not be trusted.
+    /// The last zxid; zero if the database is empty or [missing](Storage::database).
     pub last: Zxid,
     /// The proof of it.
     pub durable: Durable<Zxid>,
@@ -61,11 +61,11 @@ pub struct MemberFiles<D: Disk> {
 impl<D: Disk> MemberFiles<D> {
     /// The condition of the files, which decides whether the member may vote.
     pub fn integrity(&self) -> Integrity {
-        match (self.start.last < Zxid::ZERO, &self.damage) {
-            (true, Some(_)) => Integrity::Damaged,
-            (true, None) => Integrity::Missing,
-            (false, _) if self.start.doubtful => Integrity::Doubtful,
-            (false, _) => Integrity::Intact,
+        match (self.start.storage.database(), &self.damage) {
+            (Database::Missing, Some(_)) => Integrity::Damaged,
+            (Database::Missing, None) => Integrity::Missing,
+            (Database::Present, _) if self.start.doubtful => Integrity::Doubtful,
+            (Database::Present, _) => Integrity::Intact,
         }
     }
 }
@@ -225,7 +225,7 @@ fn start_beside_damage<D: Disk>(
     let (recovered, window) = load.finish();
     let epochs = Epochs::unknown(disk, dirs, &evidence);
     let (current, accepted) = epochs.promised();
-    let last = if mutant::on("damaged-member-votes") { Zxid::ZERO } else { Zxid(-1) };
+    let last = storage.last();
     let durable = Durable::new(last, &evidence);
     let start = Start {
         recovered,

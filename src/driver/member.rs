@@ -24,7 +24,7 @@ use super::search::LogSearch;
 use super::worker::{Completion, Worker};
 use crate::disk::{Disk, Durable};
 use crate::replica::{DiskDone, DiskOp, StorageState};
-use crate::storage::{Epochs, Notice, Result, Storage, StorageError, Trouble};
+use crate::storage::{Database, Epochs, Notice, Result, Storage, StorageError, Trouble};
 use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid, mutant};
 use crate::zab::Proposal;
@@ -87,7 +87,7 @@ impl<D: Disk> MemberWorker<D> {
         rules: MemberRules,
     ) -> MemberWorker<D> {
         let branch = Branch::default();
-        if last.get().0 < 0 {
+        if storage.database() == Database::Missing {
             // A snapshot of a database that is not to be trusted would be trusted by the next start.
             branch.hold().replace();
         }

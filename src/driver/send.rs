@@ -40,13 +40,14 @@ impl std::error::Error for NotSent {}
 pub struct SnapshotSender {
     shared: Arc<Shared>,
     task: Option<SnapshotTask>,
+    zxid: Zxid,
     begun: bool,
 }
 
 impl SnapshotSender {
     /// Sends `task`, a moment of `shared`.
     pub fn new(shared: Arc<Shared>, task: SnapshotTask) -> SnapshotSender {
-        SnapshotSender { shared, task: Some(task), begun: false }
+        SnapshotSender { shared, zxid: task.zxid(), task: Some(task), begun: false }
     }
 
     /// Sends what a member has opened; `None` if it has ended.
@@ -54,9 +55,9 @@ impl SnapshotSender {
         open.into_parts().map(|(shared, task)| SnapshotSender::new(shared, task))
     }
 
-    /// The last transaction of the snapshot; -1 when it is sent.
+    /// The last transaction of the snapshot.
     pub fn zxid(&self) -> Zxid {
-        self.task.as_ref().map_or(Zxid(-1), SnapshotTask::zxid)
+        self.zxid
     }
 
     /// Appends about `budget` bytes to `out`; false when those were the last.

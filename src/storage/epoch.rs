@@ -36,15 +36,15 @@ impl<D: Disk> Epochs<D> {
 
     /// The damaged files are set aside: begins new ones, of a server that has promised nothing.
     pub fn renew(&mut self) -> Result<()> {
-        *self = Epochs::load(&self.files.disk, &self.files.dirs, Zxid(-1))?;
+        *self = Epochs::load(&self.files.disk, &self.files.dirs, Zxid::ZERO)?;
         Ok(())
     }
 
     /// Reads both and makes sure that what was read is durable; missing ones are made from the epoch
     /// of the last zxid (`QuorumPeer.loadDataBase`).
     pub fn load(disk: &D, dirs: &Dirs, last: Zxid) -> Result<Epochs<D>> {
-        // A database that is not trusted has zxid -1: no epoch yet.
-        let of_zxid = if last.0 < 0 { 0 } else { last.epoch() };
+        // No server writes a negative zxid. One from a malformed file must not become an epoch that cannot be read back.
+        let of_zxid = last.max(Zxid::ZERO).epoch();
         let files = Files { disk: disk.clone(), dirs: dirs.clone() };
         let accepted = files.read(ACCEPTED)?;
         let current = files.read(CURRENT)?;

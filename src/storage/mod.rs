@@ -41,4 +41,4 @@ pub use names::{Dirs, SnapshotFile};
 pub use recover::{Fresh, Loader, Recovered, Rules, recover};
 pub use snapshot::{SnapshotInfo, SnapshotVisitor, SnapshotWriter, ZxidDigest};
 pub use space::{Health, Room};
-pub use store::Storage;
+pub use store::{Database, Storage};

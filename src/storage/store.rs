@@ -21,6 +21,16 @@ use crate::disk::{Disk, Durable, Synced};
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
 
+/// Whether the files hold a database. An empty database and a missing one both end at [`Zxid::ZERO`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Database {
+    /// There is a snapshot, which may be the empty one of a new server.
+    Present,
+    /// No usable snapshot exists and none may be created, because the server may have lost data: `db.autocreate` is off,
+    /// or the files are damaged or were set aside. A member has to get a snapshot from a leader before it votes.
+    Missing,
+}
+
 /// The storage of a server, behind [`super::recover::recover`].
 pub struct Storage<D: Disk> {
     disk: D,
@@ -32,6 +42,7 @@ pub struct Storage<D: Disk> {
     latched: Option<StorageError>,
     since_check: u64,
     damaged: Option<Damaged>,
+    database: Database,
 }
 
 /// Files that are not to be touched before a leader is there to replace them.
@@ -52,10 +63,22 @@ impl<D: Disk> Storage<D> {
         marks: MarkSet,
         index: LogIndex,
         last: Zxid,
+        database: Database,
     ) -> Storage<D> {
         let log = LogWriter::new(disk.clone(), dirs.clone(), rules.log, marks, index.clone(), last);
         let space = Space::new(disk.clone(), dirs.clone(), rules.room);
-        Storage { disk, dirs, rules, log, index, space, latched: None, since_check: 0, damaged: None }
+        Storage {
+            disk,
+            dirs,
+            rules,
+            log,
+            index,
+            space,
+            latched: None,
+            since_check: 0,
+            damaged: None,
+            database,
+        }
     }
 
     /// Begins without a history, beside files that are damaged for this `reason`: nothing is written before
@@ -81,7 +104,9 @@ impl<D: Disk> Storage<D> {
         let evidence =
             disk.sync_dir(&dirs.log()).map_err(|e| StorageError::io("cannot sync", &dirs.log(), &e))?;
         let (marks, index) = (MarkSet::default(), LogIndex::default());
-        let storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), marks, index, Zxid(-1));
+        let database = if mutant::on("damaged-member-votes") { Database::Present } else { Database::Missing };
+        let storage =
+            Storage::new(disk.clone(), dirs.clone(), rules.clone(), marks, index, Zxid::ZERO, database);
         Ok((Storage { damaged: Some(Damaged { set, moved: false, reason }), ..storage }, evidence))
     }
 
@@ -102,6 +127,11 @@ impl<D: Disk> Storage<D> {
         }
         self.damaged = None;
         Ok(())
+    }
+
+    /// Whether there is a database. A missing one becomes present when a snapshot is installed.
+    pub fn database(&self) -> Database {
+        self.database
     }
 
     /// Zxid of the last durable transaction.
@@ -294,6 +324,7 @@ impl<D: Disk> Storage<D> {
         self.guarded(|s| {
             s.log.roll();
             let durable = install::install(&s.disk, &s.dirs, s.log.marks(), writer, tail)?;
+            s.database = Database::Present;
             s.index.retain(|_| false);
             s.log.restart(*durable.get());
             Ok(durable)

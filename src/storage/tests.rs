@@ -254,10 +254,11 @@ fn an_empty_database_is_trusted_by_rule_only() {
     let no = Rules { db_autocreate: false, ..rules() };
     let disk = MemDisk::new();
     let r = recover(&disk, &dirs(), &no, &mut List::default()).unwrap();
-    assert_eq!((r.last, version_2(&disk).len()), (Zxid(-1), 0));
+    assert_eq!((r.storage.database(), version_2(&disk).len()), (super::Database::Missing, 0));
     disk.create_new(&dirs().initialize()).unwrap();
     let r = recover(&disk, &dirs(), &no, &mut List::default()).unwrap();
     assert_eq!((r.last, version_2(&disk).len()), (Zxid(0), 1));
+    assert_eq!(r.storage.database(), super::Database::Present);
     assert!(!disk.exists(&dirs().initialize()).unwrap());
     let disk = MemDisk::new();
     let e = recover(&disk, &dirs(), &Rules { datadir_autocreate: false, ..rules() }, &mut List::default());
@@ -451,6 +452,6 @@ fn an_empty_database_that_is_not_trusted_takes_its_first_transaction() {
     let disk = MemDisk::new();
     let no = Rules { db_autocreate: false, ..rules() };
     let mut r = recover(&disk, &dirs(), &no, &mut List::default()).unwrap();
-    assert_eq!((r.last, r.storage.last()), (Zxid(-1), Zxid(0)));
+    assert_eq!((r.storage.database(), r.storage.last()), (super::Database::Missing, Zxid(0)));
     append(&mut r.storage, [1]);
 }

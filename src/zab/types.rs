@@ -24,7 +24,7 @@ pub struct Vote {
 /// What this member holds durably: the licence for its votes and for its answers to a leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Promises {
-    /// End of the log. -1: a database that is not to be trusted (it must learn before it votes).
+    /// The end of the log; zero if it is empty.
     pub last: Durable<Zxid>,
     /// `currentEpoch`.
     pub current: Durable<u32>,

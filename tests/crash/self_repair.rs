@@ -55,7 +55,8 @@ fn a_crash_at_any_moment_of_the_repair_loses_no_damaged_file_and_lets_nobody_vot
         }
         let found = start_member(&image, &dirs(), &rules(), TreeConfig::default(), 4);
         let found = found.unwrap_or_else(|e| panic!("after {done} operations: {e}"));
-        let waits = found.promises.last.get().0 < 0 || found.promises.is_unadopted();
+        let waits = found.start.storage.database() == oxkeeper::storage::Database::Missing
+            || found.promises.is_unadopted();
         assert!(waits || done >= adopting, "after {done} operations it votes with {:?}", found.promises);
         assert!(!waits || done <= adopted, "after {done} operations it has forgotten what it learned");
         in_place += u64::from(found.damage.is_some());
@@ -78,7 +79,9 @@ fn no_damage_of_the_files_keeps_a_member_from_starting() {
         edit(&disk);
         let found = start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 4);
         let found = found.unwrap_or_else(|e| panic!("{what}: {e}"));
-        let waits = found.damage.is_some() || found.start.doubtful || found.promises.last.get().0 < 0;
+        let waits = found.damage.is_some()
+            || found.start.doubtful
+            || found.start.storage.database() == oxkeeper::storage::Database::Missing;
         assert!(waits || found.start.last == whole, "{what}: it has lost something and says nothing");
         waiting += u64::from(waits);
         same += u64::from(!waits);

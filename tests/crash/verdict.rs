@@ -75,7 +75,7 @@ pub fn judge(image: &MemDisk, rules: &Rules, expect: &Expect) -> Result<(), Stri
 fn recovered(image: &MemDisk, rules: &Rules) -> Result<(Database, Zxid), String> {
     let (database, r) = open(image, rules).map_err(|e| format!("refused: {e}"))?;
     let end = database.zxids.last().copied().unwrap_or(0);
-    if end != r.last.0 && !(r.last.0 == -1 && database.zxids.is_empty()) {
+    if end != r.last.0 {
         return Err(format!("says {} and ends with {end}", r.last));
     }
     Ok((database, r.last))
@@ -97,10 +97,10 @@ fn epochs(image: &MemDisk, last: Zxid, least: (u32, u32)) -> Result<u32, String>
 
 /// The log takes the next transaction, and it survives.
 fn goes_on(image: &MemDisk, rules: &Rules, found: &Database, last: Zxid) -> Result<(), String> {
-    if last.0 < 0 {
+    let (_, mut r) = open(image, rules).map_err(|e| format!("third start: {e}"))?;
+    if r.storage.database() == oxkeeper::storage::Database::Missing {
         return Ok(());
     }
-    let (_, mut r) = open(image, rules).map_err(|e| format!("third start: {e}"))?;
     let next = Zxid::new(last.epoch() + 1, 1);
     assert!(follows(last, next));
     match r.storage.append(&[entry(next.0)]) {

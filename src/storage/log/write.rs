@@ -107,8 +107,7 @@ impl<D: Disk> LogWriter<D> {
             marks,
             index,
             live: None,
-            // An empty database that is not trusted yet (-1) has no transaction either.
-            last: last.max(Zxid::ZERO),
+            last,
             scratch: Vec::new(),
             since_mark: 0,
             since_mark_sync: 0,

@@ -25,7 +25,7 @@ use super::snapshot::{
     SnapshotInfo, SnapshotVisitor, SnapshotWriter, ZxidDigest, looks_valid, read_snapshot,
 };
 use super::space::Room;
-use super::store::Storage;
+use super::store::{Database, Storage};
 use super::{committed, cut, log_witness, set_aside};
 use crate::config::settings::{self, Compression};
 use crate::disk::{Disk, Durable};
@@ -106,8 +106,7 @@ pub trait Loader: SnapshotVisitor {
 pub struct Recovered<D: Disk> {
     /// Ready to append behind [`Recovered::last`].
     pub storage: Storage<D>,
-    /// The last zxid of the database; -1 for an empty one that must not be trusted (it takes no
-    /// part in votes before it has learned from a leader).
+    /// The last zxid of the database; zero if it is empty or [missing](Storage::database).
     pub last: Zxid,
     /// The proof that [`Recovered::last`] is durable: the licence for a vote.
     pub durable: Durable<Zxid>,
@@ -139,7 +138,7 @@ pub fn recover<D: Disk, L: Loader>(
     let index = LogIndex::default();
     let examined = examine_and_index(disk, dirs, &rules, loader, &index)?;
     let recovered = complete(disk, dirs, &rules, examined, index)?;
-    if relearns && recovered.last.0 >= 0 {
+    if relearns && recovered.storage.database() == Database::Present {
         set_aside::learned(disk, dirs)?;
     }
     Ok(recovered)
@@ -214,7 +213,7 @@ fn complete<D: Disk>(
     x: Examined,
     index: LogIndex,
 ) -> Result<Recovered<D>> {
-    let Examined { snapshot, mut last, replayed, mut notices, .. } = x;
+    let Examined { snapshot, last, replayed, mut notices, .. } = x;
     let mut known = x.marks;
     let asked_to_install = x.installed.is_some() || known.as_ref().is_some_and(|m| m.installing.is_some());
     if x.replay.doubtful {
@@ -248,8 +247,9 @@ fn complete<D: Disk>(
         marks.settle()?;
         set = marks.set().clone();
     }
+    let mut database = Database::Present;
     match x.fresh {
-        Some(fresh) if x.replay.segments.is_empty() => last = start_fresh(disk, dirs, rules, &fresh)?,
+        Some(fresh) if x.replay.segments.is_empty() => database = start_fresh(disk, dirs, rules, &fresh)?,
         // The logs were trusted for this start alone: the next one finds the snapshot that they follow.
         Some(fresh) => write_empty(disk, dirs, rules, &fresh)?,
         None => {}
@@ -257,13 +257,13 @@ fn complete<D: Disk>(
     repair::remove_initialize(disk, dirs)?;
     // A record beyond the end of the log describes files that have since been replaced.
     committed::forget_after(disk, dirs, last)?;
-    if last >= Zxid::ZERO {
+    if database == Database::Present {
         let mut marks = Marks::new(disk.clone(), dirs.clone(), set);
         log_witness::record(disk, dirs, &mut marks)?;
         set = marks.set().clone();
     }
     let log_bytes = x.replay.segments.iter().map(|s| s.len).sum();
-    let storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), set, index, last);
+    let storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), set, index, last, database);
     let durable = Durable::new(last, &synced);
     Ok(Recovered { storage, last, durable, doubtful, snapshot, replayed, log_bytes, notices })
 }
@@ -413,14 +413,14 @@ pub(crate) fn marked_cure(dirs: &Dirs) -> String {
 }
 
 /// Nothing was there: writes `snapshot.0` if an empty database may be trusted.
-fn start_fresh<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, fresh: &Fresh) -> Result<Zxid> {
+fn start_fresh<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, fresh: &Fresh) -> Result<Database> {
     let path = dirs.initialize();
     let asked = disk.exists(&path).map_err(|e| StorageError::io("cannot look for", &path, &e))?;
     if !asked && !rules.db_autocreate && !mutant::on("emptied-disk-trusted") {
-        return Ok(Zxid(-1));
+        return Ok(Database::Missing);
     }
     write_empty(disk, dirs, rules, fresh)?;
-    Ok(Zxid::ZERO)
+    Ok(Database::Present)
 }
 
 /// Writes `snapshot.0`, which all logs follow.
