@@ -1,38 +1,34 @@
-//! What a member has to know of the configuration, and what it starts from.
-//!
-//! # Invariants
-//!
-//! * Resolved once at start; only the ensemble changes later, by reconfiguration.
+//! The settings of a member, and the recovered state that it starts from.
 
 use crate::config::quorum::Ensemble;
 use crate::replica::{Recovered, ReplicaConfig};
 use crate::types::{ServerId, Zxid};
 use crate::zab::leader::Pace;
-use crate::zab::{Promises, Proposal};
+use crate::zab::{ElectionConfig, Membership, Promises, Proposal};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Settings of a member, resolved.
+/// The settings of a member. They never change while it runs; a reconfiguration changes its [`Membership`] instead.
 #[derive(Clone, Debug)]
 pub struct MemberConfig {
-    /// Who this is.
+    /// This member's id, from `myid`.
     pub me: ServerId,
-    /// The configuration in force.
+    /// The configuration that was active when the server started.
     pub ensemble: Ensemble,
-    /// One that was proposed and perhaps not committed when the server stopped.
+    /// A configuration that had been proposed, and may have been committed, when the server last stopped.
     pub last_seen: Option<Ensemble>,
     /// `secondSite.servers`; empty without a second site.
     pub second_site: BTreeSet<u64>,
     pub replica: ReplicaConfig,
-    /// tickTime.
+    /// `tickTime`.
     pub tick: Duration,
-    /// initLimit, ticks.
+    /// `initLimit`, in ticks.
     pub init_limit: u32,
-    /// syncLimit, ticks.
+    /// `syncLimit`, in ticks.
     pub sync_limit: u32,
-    /// connectToLearnerMasterLimit, ticks; initLimit where it is 0.
+    /// `connectToLearnerMasterLimit`, in ticks. If it is 0, `initLimit` is used.
     pub connect_limit: u32,
-    /// How long a winner waits for a better vote (200 ms in ZooKeeper).
+    /// How long an election waits for a better vote once a quorum agrees (200 ms in ZooKeeper).
     pub finalize_wait: Duration,
     /// `fastleader.minNotificationInterval`.
     pub min_notification: Duration,
@@ -42,7 +38,7 @@ pub struct MemberConfig {
     pub dial_retry: Duration,
     /// `commitLogCount`.
     pub window: usize,
-    /// `snapshotSizeFactor`; negative: never from the log on disk.
+    /// `snapshotSizeFactor`. If it is negative, learners are never synchronized from the log on disk.
     pub snapshot_size_factor: f64,
     /// `forceSnapshotSync`.
     pub force_snapshot: bool,
@@ -50,23 +46,23 @@ pub struct MemberConfig {
     pub max_snap_syncs: usize,
     /// `leader.maxConcurrentDiffSyncs`.
     pub max_diff_syncs: usize,
-    /// How far a learner that joins may lag.
+    /// Limits on how far a learner may lag.
     pub pace: Pace,
     /// `leaderServes`.
     pub leader_serves: bool,
     /// `leader.maxTimeToWaitForEpoch`.
     pub disloyal_after: Option<Duration>,
-    /// `observerMasterPort` is set: followers serve observers, observers go to followers.
+    /// `observerMasterPort` is set: followers relay to observers, and observers connect to followers.
     pub relays: bool,
     /// `observer.reconnectDelayMs`: the longest random pause of an observer before it connects.
     pub reconnect_delay: Duration,
-    /// `observer.election.DelayMs`: the longest random pause of an observer before it looks again.
+    /// `observer.election.DelayMs`: the longest random pause of an observer before its next election.
     pub observer_delay: Duration,
-    /// `peerType`: without a vote, where the configuration does not say.
+    /// `peerType=observer`. It counts only if the configuration does not list this member.
     pub observer: bool,
     /// `multiAddress.enabled`.
     pub multi_address: bool,
-    /// `standaloneEnabled`: reconfigurations leave at least two voters.
+    /// `standaloneEnabled`: a reconfiguration must leave at least two voters.
     pub standalone_enabled: bool,
     /// `selfRepair`: an empty member asks the other voters for their data before it votes.
     pub self_repair: bool,
@@ -115,6 +111,23 @@ impl MemberConfig {
             seed,
         }
     }
+
+    pub(super) fn membership(&self) -> Membership {
+        let reconfig = self.replica.reconfig_enabled;
+        Membership::new(self.me, &self.ensemble, self.last_seen.as_ref(), reconfig, self.observer)
+    }
+
+    pub(super) fn election(&self) -> ElectionConfig {
+        ElectionConfig {
+            me: self.me,
+            votes: !self.observer,
+            reconfig: self.replica.reconfig_enabled,
+            multi_address: self.multi_address,
+            finalize_wait: self.finalize_wait,
+            min_interval: self.min_notification,
+            max_interval: self.max_notification,
+        }
+    }
 }
 
 /// The condition in which recovery found a member's files.
@@ -133,14 +146,14 @@ pub enum Integrity {
 /// What recovery found.
 #[derive(Debug)]
 pub struct MemberStart {
-    /// Tree and sessions: exactly what the log holds durably.
+    /// The tree and the sessions, with exactly the transactions that are durable in the log.
     pub recovered: Recovered,
     /// Decides whether the member may vote.
     pub integrity: Integrity,
     /// The log is known to be committed at least up to here.
     pub committed: Zxid,
-    /// Epochs, and the end of the log.
+    /// The epochs, and the end of the log.
     pub promises: Promises,
-    /// The last transactions of the log, oldest first, at most as many as the window holds.
+    /// The last transactions of the log, oldest first; at most `commitLogCount` of them.
     pub window: Vec<Proposal>,
 }

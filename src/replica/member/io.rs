@@ -1,167 +1,128 @@
-//! What a member is told, and what it wants: the face that simulator and server drive.
+//! The inputs and outputs of a member: its interface to the server and to the simulator.
 //!
-//! # Invariants
-//!
-//! * What goes to a link leaves in the order of the outputs.
+//! A *link* is a connection between a leader and a learner, or between a relaying follower and an observer. Election
+//! connections are separate, and are addressed by server id.
 
-use super::role::RoleChange;
-use super::snapshot::OpenSnapshot;
-use super::warning::Warning;
+use super::last_copy::Warning;
+use super::links::OpenSnapshot;
 use crate::config::quorum::Ensemble;
 use crate::peer::{Heartbeat, Notification, Packet};
 use crate::replica::{DiskDone, DiskOp, Input};
-use crate::types::{LinkId, ServerId, Zxid};
+use crate::types::{LinkId, ServerId, ServerRole, Zxid};
 use crate::zab::sites::{Promotion, PromotionReport};
 use bytes::Bytes;
 
-/// What a member is told.
+/// An event that the I/O layer passes to a member.
 #[derive(Debug)]
 pub enum MemberInput {
-    /// From the connections of clients.
+    /// An event on a client connection.
     Client(Input),
-    /// A notification of another member, over its election connection.
-    Notification {
-        /// The sender, as its connection proved it.
-        from: ServerId,
-        /// What it says.
-        note: Notification,
-    },
-    /// A heartbeat of another member, over its election connection.
-    Heartbeat {
-        /// The sender, as its connection proved it.
-        from: ServerId,
-        /// What it says.
-        heartbeat: Heartbeat,
-    },
+    /// A vote, received over an election connection. `from` is the id that the connection was established with.
+    Notification { from: ServerId, note: Notification },
+    /// The state of a member of either site, received over an election connection.
+    Heartbeat { from: ServerId, heartbeat: Heartbeat },
     /// The election connection to this member was lost, or could not be made.
     PeerLost(ServerId),
-    /// The connection that [`MemberOutput::Dial`] asked for stands.
-    LinkUp {
-        /// Its number, chosen by the member.
-        link: LinkId,
-    },
-    /// A learner connected to the quorum port, or an observer to the port for observers. Its number is one of [`Member::new_link`](super::Member::new_link).
+    /// The link that [`MemberOutput::Dial`] asked for is established.
+    LinkUp { link: LinkId },
+    /// A learner connected to the quorum port or to `observerMasterPort`.
     LinkAccepted {
-        /// Its number.
+        /// An even number, chosen by the I/O layer. The member uses odd numbers for the links that it dials.
         link: LinkId,
-        /// From where, for the log.
+        /// The remote address, for the log.
         from: String,
     },
-    /// A connection is gone, or could not be made.
-    LinkDown {
-        /// Its number.
-        link: LinkId,
-        why: String,
-    },
-    Packet {
-        /// Over which connection.
-        link: LinkId,
-        /// What came.
-        packet: Packet,
-    },
-    /// Bytes of a snapshot or of a log moved over this connection, in either direction, since
-    /// the last report: at least one report a tick while they move.
-    Progress {
-        /// Over which connection.
-        link: LinkId,
-    },
-    /// A [`LinkItem::Log`] or [`LinkItem::Snapshot`] has left over this connection, and all that was sent before it.
-    Sent {
-        /// Over which connection.
-        link: LinkId,
-    },
-    /// The snapshot behind a SNAP packet is here, complete and staged. Packets behind it come after this.
+    /// A link was lost, or could not be made.
+    LinkDown { link: LinkId, why: String },
+    /// A packet arrived.
+    Packet { link: LinkId, packet: Packet },
+    /// Bytes of a snapshot or of the log were sent or received. This must be reported at least once per tick during a
+    /// transfer, so that a long transfer is not mistaken for a silent peer.
+    Progress { link: LinkId },
+    /// A [`LinkItem::Log`] or [`LinkItem::Snapshot`] has been sent completely.
+    Sent { link: LinkId },
+    /// The snapshot that a SNAP packet announced is complete and staged on disk. Later packets must follow this input.
     SnapshotReceived {
-        /// Over which connection.
         link: LinkId,
         /// The zxid of the SNAP packet.
         zxid: Zxid,
     },
-    /// Disk work was done.
+    /// A disk operation has completed.
     Disk(DiskDone),
-    /// Hand the leadership over: to this member, or to the one that is furthest.
-    Transfer {
-        /// To whom.
-        to: Option<ServerId>,
-    },
+    /// Transfer the leadership to this member, or with `None` to the follower that has acknowledged the most.
+    Transfer { to: Option<ServerId> },
     /// Make this member's site the active one.
     Promote(Promotion),
-    /// This server is about to end: hand the leadership over if it leads, then take no role any more.
+    /// The server is shutting down. A leader first transfers the leadership. The member takes no role afterwards.
     Stop,
 }
 
-/// What a member wants.
+/// An action that a member asks of the I/O layer. Outputs for one link must be carried out in order.
 #[derive(Debug)]
 pub enum MemberOutput {
-    /// A notification for another member, over the election connection.
-    Notify {
-        /// To whom.
-        to: ServerId,
-        /// What to say.
-        note: Notification,
-    },
-    /// A heartbeat for another member, over the election connection.
-    Heartbeat {
-        /// To whom.
-        to: ServerId,
-        /// What to say.
-        heartbeat: Heartbeat,
-    },
-    /// Connect to this member.
+    /// Send a vote over the election connection.
+    Notify { to: ServerId, note: Notification },
+    /// Send a heartbeat over the election connection.
+    Heartbeat { to: ServerId, heartbeat: Heartbeat },
+    /// Open a link to the leader, or to a follower that relays.
     Dial {
-        /// The number of the new connection.
         link: LinkId,
-        /// Whom: the leader, or a follower that serves observers.
         to: ServerId,
-        /// At its port for observers (`observerMasterPort`), not at its quorum port.
+        /// Connect to `observerMasterPort` instead of the quorum port.
         relay: bool,
     },
-    /// Something for the other end of a connection.
-    Send {
-        /// Over which.
-        link: LinkId,
-        /// What.
-        item: LinkItem,
-    },
-    /// Close a connection, once what was sent before has left. No [`MemberInput::LinkDown`] is needed.
+    /// Send something over a link.
+    Send { link: LinkId, item: LinkItem },
+    /// Close a link after everything queued for it has been sent. No [`MemberInput::LinkDown`] is expected.
     Hangup {
-        /// Which.
         link: LinkId,
-        /// Why, for the log.
+        /// The reason, for the log.
         why: String,
     },
-    /// Disk work, one queue.
+    /// Add an operation to the disk's queue.
     Disk(DiskOp),
-    /// The role changed.
+    /// The role has changed.
     Role(RoleChange),
-    /// Something for the operator's attention.
+    /// Log something that needs the operator's attention.
     Warning(Warning),
-    /// A configuration was proposed or came into force.
+    /// Store a configuration, before any later output is carried out.
     NewConfig {
-        /// The configuration.
         ensemble: Ensemble,
-        /// Is it in force? Otherwise it is kept as the next one.
+        /// Whether the configuration is committed. Otherwise it is only proposed.
         active: bool,
     },
-    /// The leadership is handed over or could not be: answer to [`MemberInput::Transfer`] and
-    /// [`MemberInput::Stop`].
+    /// The answer to [`MemberInput::Transfer`] or [`MemberInput::Stop`].
     Transferred(Result<(), String>),
     /// The answer to [`MemberInput::Promote`].
     Promoted(PromotionReport),
 }
 
-/// What a connection between members carries.
+/// What is sent over a link.
 #[derive(Debug)]
 pub enum LinkItem {
-    /// Whole packets, encoded.
+    /// One or more encoded packets.
     Bytes(Bytes),
-    /// A PROPOSAL and a COMMIT packet for every transaction of the own log behind `after`, up to `upto`.
+    /// A PROPOSAL and a COMMIT packet for each transaction in a range of the local log.
     Log {
-        /// The other end has this one.
+        /// The last transaction that the learner has already.
         after: Zxid,
-        /// The last one; it is durable here.
+        /// The last transaction to send. It is durable here.
         upto: Zxid,
     },
-    /// The body of a snapshot and its signature; the SNAP packet was sent before.
+    /// The body of a snapshot and its signature. The SNAP packet has been sent already.
     Snapshot(OpenSnapshot),
+}
+
+/// The member has a new role, or has begun to serve clients in its role. It serves only as its latest report says.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RoleChange {
+    pub role: ServerRole,
+    /// The leader that this member follows, or the member itself.
+    pub leader: Option<ServerId>,
+    /// The leader's epoch once it is known; otherwise `currentEpoch`.
+    pub epoch: u32,
+    /// Whether clients are served. Without a leader that is so only in read-only mode.
+    pub serving: bool,
+    /// The reason, for the log.
+    pub why: String,
 }

@@ -10,10 +10,11 @@ mod wrong_leader;
 use super::*;
 use crate::jute::Reader;
 use crate::proto::{ConnectRequest, ConnectResponse, CreateKind, OpCode, ReplyHeader, Request as Asked};
-use crate::replica::{Accepted, DiskDone, Wake, accept};
-use crate::types::ServerRole;
-use crate::types::{Acl, ConnId};
+use crate::replica::{Accepted, Conn, DiskDone, StorageState, Wake, accept};
+use crate::types::{Acl, ConnId, ServerId, ServerRole, Zxid};
 use net::Cluster;
+use std::sync::Arc;
+use std::time::Duration;
 
 struct NoWake;
 impl Wake for NoWake {

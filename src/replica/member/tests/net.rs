@@ -16,12 +16,13 @@ use crate::replica::member::{LinkItem, MemberInput, MemberOutput};
 use crate::replica::{DiskDone, DiskOp, ReplicaConfig, Silent};
 use crate::storage::log::iter::LogIter;
 use crate::storage::{Dirs, Room, Rules};
-use crate::types::LinkId;
-use crate::types::ServerRole;
+use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
+use crate::zab::Proposal;
 use crate::zab::sites::PromotionReport;
 use bytes::BytesMut;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 fn dirs() -> Dirs {

@@ -157,7 +157,11 @@ fn a_leader_that_leaves_gives_the_leadership_to_a_voter_without_an_election() {
     assert_ne!(leader, 3);
     cluster.configured(&[1, 2]);
     for (id, server) in &cluster.servers {
-        assert_eq!(server.member.vote.election_epoch, -1, "server.{id} took part in no round for it");
+        assert_eq!(
+            server.member.vote().unwrap().election_epoch,
+            -1,
+            "server.{id} took part in no round for it"
+        );
     }
     let mut two = cluster.connect(2);
     assert_eq!(cluster.create(&mut two, "/after"), Some(0));

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::limits::REDIAL_LEADER_MS;
-use crate::peer::Notification;
+use crate::peer::{Notification, PeerState};
+use crate::types::LinkId;
 
 fn vote(from: i64, leader: i64, round: i64) -> MemberInput {
     let note = Notification {

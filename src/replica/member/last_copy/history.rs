@@ -25,14 +25,14 @@
 //! * [`History::Empty`] and [`History::Unadopted`] vote when the other voters' answers show that no better copy exists.
 //!   [`Survey`] has the rules.
 
-use super::config::Integrity;
 use super::survey::{Stance, Survey};
+use crate::replica::member::config::Integrity;
 use crate::types::{Instant, Zxid, mutant};
 use crate::zab::{Claim, Promises};
 
 /// How far a member can vouch for what its disk holds.
 #[derive(Debug)]
-pub(super) enum History {
+pub enum History {
     /// The disk holds everything that this member ever acknowledged.
     Trusted,
     /// No transaction and no epoch. A new server and a replaced disk look the same.
@@ -51,13 +51,15 @@ pub(super) enum History {
 }
 
 impl History {
-    /// The state after recovery. An empty member surveys the other voters until `wait_until`; with `None` it votes at
-    /// once, as in ZooKeeper.
+    /// The state after recovery. An empty member waits for silent voters until `wait_until`. With `None` it makes no
+    /// survey and votes at once, as in ZooKeeper.
     pub fn of(integrity: Integrity, promises: &Promises, wait_until: Option<Instant>) -> History {
         let is_empty = *promises.last.get() == Zxid::ZERO && *promises.current.get() == 0;
         match (integrity, wait_until) {
             (Integrity::Damaged, _) => History::Damaged,
             (Integrity::Missing, _) => History::Missing,
+            // Transactions of an ensemble, but no `currentEpoch`: the first synchronization was interrupted. The member's
+            // vote would carry epoch 0 and lose against members that have less, so it is of no use yet.
             _ if promises.is_unadopted() => History::Unadopted(Survey::of_existing_ensemble()),
             (Integrity::Doubtful, _) => History::Suspect { trust_at: None },
             (Integrity::Intact, Some(until)) if is_empty => History::Empty(Survey::new(until)),
@@ -75,6 +77,7 @@ impl History {
                 Stance::Supporting(vote) => Claim::For(vote),
             },
             History::Missing => Claim::Empty,
+            // These files may be the best copy, so empty members must not settle for another one (see `Survey`).
             History::Damaged | History::Suspect { .. } => Claim::Withheld,
         }
     }
@@ -93,6 +96,7 @@ impl History {
         }
     }
 
+    /// The survey of the other voters, in the states that have one.
     pub fn survey(&mut self) -> Option<&mut Survey> {
         match self {
             History::Empty(survey) | History::Unadopted(survey) => Some(survey),
@@ -118,6 +122,9 @@ impl History {
     }
 
     /// An election begins. A suspect member waits for a leader until `trust_at`.
+    ///
+    /// The last role may have put a leader's transactions on a disk that was empty, and ended before the epoch was
+    /// written. That gives the same state as a restart at that point would.
     pub fn election_begins(&mut self, promises: &Promises, trust_at: Instant) {
         let was_filled = *promises.last.get() > Zxid::ZERO;
         match self {

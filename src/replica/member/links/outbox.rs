@@ -1,36 +1,40 @@
-//! What a member wants, in order; packets to one link are joined.
+//! The queue of a member's outputs.
+//!
+//! Small packets for one link are collected in a buffer and leave as one item, so that a batch of proposals or commits costs
+//! one write. Such packets may therefore leave after outputs that are not for their link.
 //!
 //! # Invariants
 //!
-//! * What goes to one link leaves in the order in which it was put in; a connection is closed
-//!   behind everything that was put in for it before.
-//! * While a connection is held back for a snapshot, nothing that was put in behind it leaves.
-//! * A large packet that goes to several links is encoded once, and its bytes are shared.
+//! * Everything for one link leaves in the order in which it was queued, and before the link is closed.
+//! * While a link is blocked for a snapshot, nothing that was queued after the snapshot leaves.
 
-use super::io::{LinkItem, MemberOutput};
 use crate::limits::LINK_COPY_BYTES;
 use crate::peer::Packet;
 use crate::replica::DiskOp;
-use crate::types::{LinkId, Zxid};
+use crate::replica::member::io::{LinkItem, MemberOutput};
+use crate::types::{LinkId, ServerId, Zxid};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Outputs that wait to be polled.
 #[derive(Debug, Default)]
-pub(super) struct Outbox {
+pub struct Outbox {
     ready: VecDeque<MemberOutput>,
+    /// The small packets of each link, encoded.
     packets: BTreeMap<LinkId, Vec<u8>>,
-    /// Connections that wait for a snapshot: the tree is not there yet.
-    held: BTreeMap<LinkId, Held>,
-    /// The last large packet, and its bytes.
+    blocked: BTreeMap<LinkId, BlockedLink>,
+    /// The last large packet and its encoding. A proposal goes to every learner, and is encoded only once.
     large: Option<(Packet, Bytes)>,
+    /// The number of links that this member has dialled.
+    dial_count: u64,
 }
 
-/// A connection that waits for the snapshot of this zxid, and what has to follow that.
+/// A link that waits for a snapshot, because the tree has not reached the snapshot's zxid yet.
 #[derive(Debug)]
-struct Held {
+struct BlockedLink {
     zxid: Zxid,
-    behind: Vec<LinkItem>,
+    /// What has to follow the snapshot.
+    queued: Vec<LinkItem>,
 }
 
 impl Outbox {
@@ -40,6 +44,15 @@ impl Outbox {
 
     pub fn disk(&mut self, op: DiskOp) {
         self.push(MemberOutput::Disk(op));
+    }
+
+    /// Asks for a new link to `to`, and returns its number.
+    pub fn dial(&mut self, to: ServerId, relay: bool) -> LinkId {
+        // Dialled links have odd numbers. The I/O layer gives even ones to the links that it accepts.
+        let link = LinkId(self.dial_count * 2 + 1);
+        self.dial_count += 1;
+        self.push(MemberOutput::Dial { link, to, relay });
+        link
     }
 
     pub fn packet(&mut self, link: LinkId, packet: &Packet) {
@@ -54,7 +67,7 @@ impl Outbox {
 
     fn encoded(&mut self, packet: &Packet) -> Bytes {
         let data = |p: &Packet| p.data.as_ref().map(|data| (data.as_ptr(), data.len()));
-        // Its data is kept alive here: equal addresses are the same data.
+        // `self.large` keeps the payload alive, so an equal address and length mean the same payload.
         if let Some((last, bytes)) = &self.large
             && (last.kind, last.zxid, data(last)) == (packet.kind, packet.zxid, data(packet))
             && last.auth == packet.auth
@@ -66,27 +79,27 @@ impl Outbox {
         bytes
     }
 
-    /// Something that is not joined with others.
+    /// Queues an item as it is, after the link's buffered packets.
     pub fn item(&mut self, link: LinkId, item: LinkItem) {
         self.flush(link);
         self.send(link, item);
     }
 
-    /// Holds back what is put in for a connection from now on, until its snapshot can begin.
-    pub fn hold(&mut self, link: LinkId, zxid: Zxid) {
+    /// Holds back everything that is queued for `link` from now on, until the snapshot of `zxid` can be sent.
+    pub fn block(&mut self, link: LinkId, zxid: Zxid) {
         self.flush(link);
-        self.held.insert(link, Held { zxid, behind: Vec::new() });
+        self.blocked.insert(link, BlockedLink { zxid, queued: Vec::new() });
     }
 
-    /// The first snapshot that is waited for.
-    pub fn next_held(&self) -> Option<(Zxid, LinkId)> {
-        self.held.iter().map(|(link, held)| (held.zxid, *link)).min()
+    /// The blocked link whose snapshot has the lowest zxid.
+    pub fn next_blocked(&self) -> Option<(Zxid, LinkId)> {
+        self.blocked.iter().map(|(link, blocked)| (blocked.zxid, *link)).min()
     }
 
-    /// Ends the wait for a snapshot; what has to follow it.
-    pub fn release(&mut self, link: LinkId) -> Vec<LinkItem> {
+    /// Ends the wait for a snapshot. Returns the items that the caller has to queue again after it.
+    pub fn unblock(&mut self, link: LinkId) -> Vec<LinkItem> {
         self.flush(link);
-        self.held.remove(&link).map(|held| held.behind).unwrap_or_default()
+        self.blocked.remove(&link).map(|blocked| blocked.queued).unwrap_or_default()
     }
 
     pub fn hang_up(&mut self, link: LinkId, why: String) {
@@ -95,15 +108,15 @@ impl Outbox {
         self.push(MemberOutput::Hangup { link, why });
     }
 
-    /// The connection is gone: nothing more goes there.
+    /// Drops what is buffered for a link that is gone.
     pub fn forget(&mut self, link: LinkId) {
         self.packets.remove(&link);
-        self.held.remove(&link);
+        self.blocked.remove(&link);
     }
 
     fn send(&mut self, link: LinkId, item: LinkItem) {
-        match self.held.get_mut(&link) {
-            Some(held) => held.behind.push(item),
+        match self.blocked.get_mut(&link) {
+            Some(blocked) => blocked.queued.push(item),
             None => self.ready.push_back(MemberOutput::Send { link, item }),
         }
     }
@@ -118,10 +131,11 @@ impl Outbox {
     pub fn pop(&mut self) -> Option<MemberOutput> {
         if self.ready.is_empty() {
             self.large = None;
-            let held = &self.held;
-            let filled = self.packets.iter_mut();
-            for (link, bytes) in filled.filter(|(link, bytes)| !bytes.is_empty() && !held.contains_key(link))
-            {
+            // The buffers are flushed last, when no more packets can join them.
+            for (link, bytes) in &mut self.packets {
+                if bytes.is_empty() || self.blocked.contains_key(link) {
+                    continue;
+                }
                 let item = LinkItem::Bytes(std::mem::take(bytes).into());
                 self.ready.push_back(MemberOutput::Send { link: *link, item });
             }
@@ -134,7 +148,6 @@ impl Outbox {
 mod tests {
     use super::*;
     use crate::peer::PacketKind;
-    use crate::types::Zxid;
 
     fn show(outbox: &mut Outbox) -> Vec<String> {
         let one = |output| match output {
@@ -160,7 +173,7 @@ mod tests {
         while let Some(MemberOutput::Send { item: LinkItem::Bytes(bytes), .. }) = outbox.pop() {
             sent.push(bytes);
         }
-        assert_eq!(sent.len(), 6, "what was put in before goes before");
+        assert_eq!(sent.len(), 6, "each small packet leaves before the large one");
         assert_eq!(sent[1], packet.to_bytes());
         assert!(sent[1].as_ptr() == sent[3].as_ptr() && sent[3].as_ptr() == sent[5].as_ptr());
         outbox.packet(LinkId(2), &Packet::with(PacketKind::Inform, Zxid(1), data));
@@ -193,27 +206,27 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_behind_a_snapshot_waits_for_it() {
+    fn items_after_a_snapshot_wait_for_it() {
         let mut outbox = Outbox::default();
         let packet = Packet::bare(PacketKind::Commit, Zxid(1));
         let (a, b) = (LinkId(1), LinkId(2));
         outbox.packet(a, &packet);
-        outbox.hold(a, Zxid(5));
-        outbox.hold(b, Zxid(4));
+        outbox.block(a, Zxid(5));
+        outbox.block(b, Zxid(4));
         outbox.packet(a, &packet);
         outbox.packet(a, &packet);
         outbox.packet(b, &packet);
         assert_eq!(show(&mut outbox), ["link 1: 20 bytes"]);
-        assert_eq!(outbox.next_held(), Some((Zxid(4), b)));
+        assert_eq!(outbox.next_blocked(), Some((Zxid(4), b)));
         outbox.hang_up(b, String::new());
         assert_eq!(show(&mut outbox), ["link 2: hangup"]);
-        assert_eq!(outbox.next_held(), Some((Zxid(5), a)));
+        assert_eq!(outbox.next_blocked(), Some((Zxid(5), a)));
         outbox.item(a, LinkItem::Log { after: Zxid(5), upto: Zxid(6) });
         assert!(show(&mut outbox).is_empty());
-        let behind = outbox.release(a);
+        let queued = outbox.unblock(a);
         outbox.item(a, LinkItem::Log { after: Zxid(1), upto: Zxid(2) });
-        behind.into_iter().for_each(|item| outbox.item(a, item));
+        queued.into_iter().for_each(|item| outbox.item(a, item));
         assert_eq!(show(&mut outbox), ["link 1: log", "link 1: 40 bytes", "link 1: log"]);
-        assert_eq!(outbox.next_held(), None);
+        assert_eq!(outbox.next_blocked(), None);
     }
 }

@@ -1,14 +1,11 @@
-//! A snapshot on its way to a learner: a point in time that ends by itself.
-//!
-//! # Invariants
-//!
-//! * Whoever drops it lets go of the point in time, also when the link is lost half-way.
+//! A guard for a snapshot that is queued for a learner.
 
 use crate::replica::{Shared, SnapshotTask};
 use crate::types::Zxid;
 use std::sync::Arc;
 
-/// A point in time of the tree, and where to read it.
+/// A consistent view of the tree at one zxid. The tree keeps old versions of znodes while the view exists, so dropping the
+/// guard ends the view. That also covers a link that is lost before the snapshot is sent.
 #[derive(Debug)]
 pub struct OpenSnapshot {
     shared: Arc<Shared>,
@@ -16,18 +13,18 @@ pub struct OpenSnapshot {
 }
 
 impl OpenSnapshot {
-    /// Fixes the state as it is now, unless that is in the middle of a multi.
+    /// Opens a view of the tree as it is now. Returns `None` while a multi is partly applied.
     pub fn begin(shared: &Arc<Shared>) -> Option<OpenSnapshot> {
         Some(OpenSnapshot { task: Some(shared.begin_snapshot()?), shared: shared.clone() })
     }
 
-    /// Its parts, for a sender that ends it by itself; `None` when it has ended.
+    /// Passes the view, and the duty to end it, to a sender.
     pub fn into_parts(mut self) -> Option<(Arc<Shared>, SnapshotTask)> {
         let task = self.task.take()?;
         Some((self.shared.clone(), task))
     }
 
-    /// The last transaction in it.
+    /// The last transaction in the snapshot.
     pub fn zxid(&self) -> Zxid {
         self.task.as_ref().map_or(Zxid::ZERO, SnapshotTask::zxid)
     }

@@ -1,4 +1,4 @@
-//! Decisions about data that an operator has to know of.
+//! The messages with which the last-copy rules explain themselves to an operator.
 
 use crate::types::{ServerId, Zxid};
 use crate::zab::Vote;
@@ -6,21 +6,12 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 /// A leader that lacks committed transactions.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{leader} leads epoch {epoch} without the transactions up to {committed}, which were committed")]
 pub struct Refusal {
     pub(super) leader: ServerId,
     pub(super) epoch: u32,
     pub(super) committed: Zxid,
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Refusal { leader, epoch, committed } = self;
-        write!(
-            f,
-            "{leader} leads epoch {epoch} without the transactions up to {committed}, which were committed"
-        )
-    }
 }
 
 /// A decision that may cost data, or that keeps a member from serving.
@@ -48,7 +39,7 @@ impl fmt::Display for Warning {
             ),
             Warning::WaitsForVoters(silent) => write!(
                 f,
-                "this member has no data, but the ensemble has: it does not vote until the others have a leader or every \
+                "this member has no data, but other members do. It does not vote until the others have a leader or every \
                  voter has answered. Start {}, with an empty data directory if the disk is lost",
                 list(silent)
             ),
@@ -60,8 +51,9 @@ impl fmt::Display for Warning {
             ),
             Warning::Refused(refusal) => write!(
                 f,
-                "{refusal}. This member keeps its files and serves nobody. To keep its data, stop the other members, move \
-                 their version-2 and oxkeeper directories away and start them again. To give its data up, do that here"
+                "{refusal}. This member keeps its files and serves no clients. To keep its data, stop the other members, \
+                 move their version-2 and oxkeeper directories away and start them again. To discard its data, do that on \
+                 this member instead"
             ),
         }
     }

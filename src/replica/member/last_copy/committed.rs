@@ -21,7 +21,7 @@ use std::time::Duration;
 
 /// What a learner knows of a leader when the synchronization begins.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Offer {
+pub struct Offer {
     pub leader: ServerId,
     pub epoch: u32,
     /// The zxid of a TRUNC or SNAP from the leader itself. A follower that relays may lag, so its zxid proves nothing.
@@ -29,24 +29,28 @@ pub(super) struct Offer {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Judgement {
+pub enum Judgement {
+    /// Nothing shows that the leader lacks a committed transaction.
     Follow,
     /// The leader lacks committed transactions because an operator restored a backup.
     Restored,
-    Refuse,
+    Refuse(Refusal),
 }
 
 /// What a member knows to be committed.
 #[derive(Debug, Default)]
-pub(super) struct Committed {
+pub struct Committed {
     /// A lower bound: every transaction in the local log up to here was committed.
     upto: Zxid,
     /// The leader and epoch under which the member last served.
     source: Option<(ServerId, u32)>,
-    /// The bound that the disk was last given, and the earliest time for the next one.
-    recorded: (Zxid, Instant),
+    /// The bound that the disk was last given.
+    recorded: Zxid,
+    /// The earliest time at which the disk is given the next one.
+    next_record: Instant,
     /// For each voter that said it leads: its epoch, and the end of its history when it was elected.
     elected_with: BTreeMap<ServerId, (i64, Zxid)>,
+    /// The first refusal since the member last adopted an epoch.
     refusal: Option<Refusal>,
 }
 
@@ -73,21 +77,28 @@ impl Committed {
 
     /// The bound, if it has changed and it is time to write it to disk again.
     pub fn take_due_record(&mut self, now: Instant) -> Option<Zxid> {
-        let (recorded, due) = self.recorded;
-        if self.upto == recorded || now < due {
+        if self.upto == self.recorded || now < self.next_record {
             return None;
         }
-        self.recorded = (self.upto, now + Duration::from_millis(COMMIT_RECORD_MS));
+        self.recorded = self.upto;
+        self.next_record = now + Duration::from_millis(COMMIT_RECORD_MS);
         Some(self.upto)
     }
 
-    /// The log is about to be cut back to `kept_upto`, or replaced by a snapshot if that is `None`.
-    pub fn history_replaced(&mut self, kept_upto: Option<Zxid>) {
-        // Whatever replaces the history may be another branch of it.
-        if kept_upto.is_none_or(|kept_upto| kept_upto < self.upto) {
+    /// The transactions after `to` are about to be removed from the log.
+    pub fn log_truncated(&mut self, to: Zxid) {
+        // This happens only after a restore or a promotion. The transactions that follow belong to another history.
+        if to < self.upto {
             self.upto = Zxid::ZERO;
         }
-        self.recorded.0 = Zxid::ZERO;
+        // The disk drops a bound that it has not written yet, so it has to be given one again.
+        self.recorded = Zxid::ZERO;
+    }
+
+    /// The log is about to be replaced by a snapshot, which may belong to another history.
+    pub fn snapshot_installed(&mut self) {
+        self.upto = Zxid::ZERO;
+        self.recorded = Zxid::ZERO;
     }
 
     /// Records a refusal. Returns true if it is the first since the member last adopted an epoch.
@@ -106,40 +117,47 @@ impl Committed {
         self.refusal = None;
     }
 
-    /// Takes note of a voter's notification.
+    /// Remembers where the history of a leader ended at its election, if `note` is such a leader's own notification.
     pub fn hear(&mut self, from: ServerId, note: &Notification) {
         if note.state == PeerState::Leading && note.leader == from && note.zxid >= Zxid::ZERO {
             self.elected_with.insert(from, (note.peer_epoch, note.zxid));
         }
     }
 
-    /// `current` is this member's `currentEpoch`.
+    /// Decides whether the leader has everything up to the bound. `current` is this member's `currentEpoch`.
     pub fn judge(&self, offer: Offer, current: u32) -> Judgement {
-        // A ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may lag behind what
-        // it has told this member itself.
+        let refuse =
+            Judgement::Refuse(Refusal { leader: offer.leader, epoch: offer.epoch, committed: self.upto });
+        // The bound came from this very leader, so the leader has it. The comparison below could say otherwise: a
+        // ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may name an earlier zxid.
         if self.source == Some((offer.leader, offer.epoch)) {
             return Judgement::Follow;
         }
         // A notification with another epoch belongs to an earlier election.
         let note = self.elected_with.get(&offer.leader).filter(|(epoch, _)| *epoch == i64::from(offer.epoch));
+        // If the bound lies in the leader's own epoch, the leader proposed it after its election.
         let elected_with = note.map(|(_, zxid)| *zxid).filter(|_| offer.epoch > self.upto.epoch());
+        // Each of the two facts limits how far the leader's history can contain this member's. With neither there is no
+        // evidence, and a DIFF removes nothing.
         let Some(reach) = elected_with.into_iter().chain(offer.ends_at).min() else {
             return Judgement::Follow;
         };
-        // A history that was refused does not become acceptable by growing, or by electing another leader.
+        // A history that was refused does not become acceptable by growing, or by electing another leader. This does not
+        // apply to a refusal within the bound's own epoch, which a lagging ZooKeeper leader can cause after a restart of
+        // this member, and which has to pass when that leader catches up.
         if self
             .refusal
             .is_some_and(|refused| refused.epoch > self.upto.epoch() && reach.epoch() >= refused.epoch)
         {
-            return Judgement::Refuse;
+            return refuse;
         }
-        // `oxkeeper restore` writes an epoch above all earlier ones, and the first leader takes the one after that.
+        if reach >= self.upto {
+            return Judgement::Follow;
+        }
+        // `oxkeeper restore` writes an epoch above all earlier ones, and the first leader takes the one after that. A
+        // leader that began without data was not restored, and neither was one whose history has been refused before.
         let is_restored = current > 0 && reach > Zxid::ZERO && offer.epoch.saturating_sub(current) >= 2;
-        match reach >= self.upto {
-            true => Judgement::Follow,
-            false if is_restored && self.refusal.is_none() => Judgement::Restored,
-            false => Judgement::Refuse,
-        }
+        if is_restored && self.refusal.is_none() { Judgement::Restored } else { refuse }
     }
 }
 
@@ -156,6 +174,10 @@ mod tests {
         committed.judge(Offer { leader: LEADER, epoch, ends_at }, 5)
     }
 
+    fn refused(epoch: u32) -> Judgement {
+        Judgement::Refuse(Refusal { leader: LEADER, epoch, committed: Zxid::new(5, 16) })
+    }
+
     #[test]
     fn an_uncommitted_tail_may_be_cut() {
         assert_eq!(judge(6, Some((6, Zxid::new(5, 16))), Some(Zxid::new(5, 16))), Judgement::Follow);
@@ -164,9 +186,9 @@ mod tests {
 
     #[test]
     fn a_leader_without_committed_transactions_is_refused_however_far_it_has_got() {
-        assert_eq!(judge(6, None, Some(Zxid::new(5, 15))), Judgement::Refuse);
-        assert_eq!(judge(6, Some((6, Zxid::new(5, 15))), Some(Zxid::new(6, 99))), Judgement::Refuse);
-        assert_eq!(judge(9, Some((9, Zxid::ZERO)), Some(Zxid::new(9, 1))), Judgement::Refuse);
+        assert_eq!(judge(6, None, Some(Zxid::new(5, 15))), refused(6));
+        assert_eq!(judge(6, Some((6, Zxid::new(5, 15))), Some(Zxid::new(6, 99))), refused(6));
+        assert_eq!(judge(9, Some((9, Zxid::ZERO)), Some(Zxid::new(9, 1))), refused(9));
     }
 
     #[test]

@@ -1,0 +1,35 @@
+//! Sessions that learners report as alive, until the leader's node has renewed them.
+//!
+//! One report can name tens of thousands of sessions, so reports are processed in steps.
+
+use crate::limits::TOUCHES_A_STEP;
+use crate::peer::Touch;
+use crate::replica::Node;
+use crate::types::{Now, ServerId};
+use std::collections::VecDeque;
+
+#[derive(Debug, Default)]
+pub(super) struct TouchBacklog {
+    reports: VecDeque<(ServerId, Vec<Touch>)>,
+}
+
+impl TouchBacklog {
+    pub fn push(&mut self, learner: ServerId, touches: Vec<Touch>) {
+        self.reports.push_back((learner, touches));
+    }
+
+    pub fn has_work(&self) -> bool {
+        !self.reports.is_empty()
+    }
+
+    /// Renews up to [`TOUCHES_A_STEP`] sessions of the oldest report.
+    pub fn step(&mut self, node: &mut Node, now: Now) {
+        let Some((learner, touches)) = self.reports.front_mut() else { return };
+        let remaining = touches.len().saturating_sub(TOUCHES_A_STEP);
+        node.touched(*learner, &touches[remaining..], now);
+        touches.truncate(remaining);
+        if touches.is_empty() {
+            self.reports.pop_front();
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! The sending side of the links between a leader and its learners, and between a relay and its observers.
+
+mod open_snapshot;
+mod outbox;
+mod sync_source;
+
+pub use open_snapshot::OpenSnapshot;
+pub(super) use outbox::Outbox;
+pub(super) use sync_source::SyncSource;

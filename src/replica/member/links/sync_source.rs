@@ -1,0 +1,97 @@
+//! Sends packets, ranges of the log and snapshots to learners, for a leader or for a follower that relays.
+//!
+//! The protocol asks for a snapshot at its last committed zxid and queues the later transactions after it. The node
+//! applies commits in steps, so the tree may not have reached that zxid yet. The link is then blocked, and the node is
+//! told to stop at exactly that zxid until the snapshot has been opened.
+
+use super::open_snapshot::OpenSnapshot;
+use super::outbox::Outbox;
+use crate::peer::{Packet, PacketKind};
+use crate::replica::member::io::LinkItem;
+use crate::replica::{Event, Node};
+use crate::types::{LinkId, Now, Zxid};
+use crate::zab::leader::{Leader, LeaderInput, ToLearner};
+use crate::zab::learner::{Learner, LearnerInput};
+
+/// The protocol machine on whose behalf something is sent.
+pub enum SyncSource<'a> {
+    Leader(&'a mut Leader),
+    Relay(&'a mut Learner),
+    /// The role has ended.
+    Nobody,
+}
+
+impl SyncSource<'_> {
+    pub fn send(&mut self, link: LinkId, item: ToLearner, node: &mut Node, outbox: &mut Outbox, now: Now) {
+        match item {
+            ToLearner::Packet(packet) => {
+                if matches!(packet.kind, PacketKind::Diff | PacketKind::Trunc) {
+                    self.count_sync(link, node);
+                }
+                outbox.packet(link, &packet);
+            }
+            ToLearner::Log { after, upto } => outbox.item(link, LinkItem::Log { after, upto }),
+            ToLearner::Snapshot { zxid } if node.has_applied(zxid) => {
+                self.send_snapshot(link, zxid, node, outbox, now);
+            }
+            ToLearner::Snapshot { zxid } => {
+                outbox.block(link, zxid);
+                self.send_due_snapshots(node, outbox, now);
+            }
+        }
+    }
+
+    /// Sends the snapshots whose zxid the tree has reached, and makes the node stop at the zxid of the next one.
+    pub fn send_due_snapshots(&mut self, node: &mut Node, outbox: &mut Outbox, now: Now) {
+        while let Some((zxid, link)) = outbox.next_blocked()
+            && node.has_applied(zxid)
+        {
+            let queued = outbox.unblock(link);
+            if self.send_snapshot(link, zxid, node, outbox, now) {
+                for item in queued {
+                    outbox.item(link, item);
+                }
+            }
+        }
+        node.stop_at(outbox.next_blocked().map(|(zxid, _)| zxid));
+    }
+
+    /// Returns false if the link had to be closed instead.
+    fn send_snapshot(
+        &mut self,
+        link: LinkId,
+        zxid: Zxid,
+        node: &Node,
+        outbox: &mut Outbox,
+        now: Now,
+    ) -> bool {
+        let shared = node.shared();
+        if let Some(snapshot) = OpenSnapshot::begin(&shared).filter(|snapshot| snapshot.zxid() == zxid) {
+            outbox.packet(link, &Packet::bare(PacketKind::Snap, zxid));
+            outbox.item(link, LinkItem::Snapshot(snapshot));
+            self.count_sync(link, node);
+            return true;
+        }
+        // With a snapshot of any other zxid, the learner would miss transactions or apply some twice.
+        let applied = shared.store().tree.last_zxid();
+        outbox.hang_up(
+            link,
+            format!("internal error: a snapshot of {zxid} is needed, but the tree is at {applied}"),
+        );
+        match self {
+            SyncSource::Leader(leader) => leader.handle(LeaderInput::LinkLost { link }, now.mono),
+            SyncSource::Relay(learner) => learner.handle(LearnerInput::ObserverLost { link }, now.mono),
+            SyncSource::Nobody => {}
+        }
+        false
+    }
+
+    /// Records the start of a synchronization in the leader's metrics.
+    fn count_sync(&self, link: LinkId, node: &Node) {
+        if let SyncSource::Leader(leader) = self
+            && let Some((snapshot, in_flight)) = leader.sync_of(link)
+        {
+            node.note(&Event::Sync { snapshot, in_flight, begins: true });
+        }
+    }
+}

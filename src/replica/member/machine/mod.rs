@@ -1,0 +1,389 @@
+//! [`Member`]: routes each input to the current phase, and changes the phase.
+//!
+//! This file has the entry points. The others handle what concerns more than one phase: the transitions, the answers of
+//! the disk, and the second site.
+
+mod disk;
+mod sites;
+mod transitions;
+
+use super::config::{MemberConfig, MemberStart};
+use super::context::Context;
+use super::electing::Electing;
+use super::io::{MemberInput, MemberOutput};
+use super::last_copy::{Committed, History};
+use super::leading::Leading;
+use super::learning::{Learning, Masters};
+use super::links::{Outbox, SyncSource};
+use super::random::Random;
+use super::role_end::{Appointment, Inheritance, RoleEnd};
+use super::second_site::SecondSite;
+use super::status::MemberStatus;
+use super::transfer::TransferRequest;
+use crate::peer::{Notification, Packet, PeerState};
+use crate::replica::{Conn, DiskOp, Node, Observe, Request, Shared};
+use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
+use crate::zab::election::ElectionOutput;
+use crate::zab::sites::{SiteStatus, Sites};
+use crate::zab::{Election, Membership, Promises, Window};
+use disk::StorageHealth;
+use std::sync::Arc;
+
+#[derive(Debug)]
+enum Phase {
+    Electing(Box<Electing>),
+    Leading(Box<Leading>),
+    Learning(Box<Learning>),
+}
+
+/// One member of an ensemble.
+///
+/// Call [`Member::handle`] for every input, and [`Member::timeout`] no later than [`Member::poll_timeout`] says. After
+/// either call, drain [`Member::poll_output`].
+#[derive(Debug)]
+pub struct Member {
+    phase: Phase,
+    cx: Context,
+    masters: Masters,
+    storage: StorageHealth,
+}
+
+impl Member {
+    /// Starts from what recovery found, and looks for a leader.
+    pub fn new(config: MemberConfig, start: MemberStart, now: Now, observer: Arc<dyn Observe>) -> Member {
+        let MemberStart { recovered, integrity, committed, promises, window } = start;
+        let end = *promises.last.get();
+        let inheritance = Inheritance::of_window(Window::new(config.window, end, window));
+        let membership = config.membership();
+        let survey_until = config.self_repair.then(|| now.mono + config.empty_wait);
+        let mut cx = Context {
+            node: Node::member(config.replica.clone(), recovered, now, observer),
+            election: Election::new(config.election(), membership.quorums()),
+            second_site: SecondSite::new(&config, &promises, now.mono),
+            history: History::of(integrity, &promises, survey_until),
+            committed: Committed::new(committed, end),
+            transfer: TransferRequest::default(),
+            random: Random::new(config.seed),
+            outbox: Outbox::default(),
+            promises,
+            membership,
+            config,
+        };
+        cx.activate_site();
+        cx.update_config_znode();
+        let mut electing = Box::new(Electing::new(RoleEnd::Started, inheritance));
+        if cx.second_site.stands_by() {
+            electing.await_heartbeats(now);
+        } else {
+            electing.schedule_election(&mut cx, now);
+        }
+        let phase = Phase::Electing(electing);
+        let mut member = Member { phase, cx, masters: Masters::default(), storage: StorageHealth::new() };
+        member.process_outputs(now);
+        member
+    }
+
+    /// Handles one input.
+    pub fn handle(&mut self, input: MemberInput, now: Now) {
+        match input {
+            MemberInput::Client(input) => match &mut self.phase {
+                Phase::Leading(leading) => leading.handle_client(input, &mut self.cx, now),
+                _ => self.cx.node.handle(input, now),
+            },
+            MemberInput::Notification { from, note } => self.handle_notification(from, &note, now),
+            MemberInput::Heartbeat { from, heartbeat } => {
+                self.update_sites(now, |sites| sites.hear(from, heartbeat, now.mono));
+            }
+            MemberInput::PeerLost(peer) => self.handle_peer_lost(peer, now),
+            MemberInput::Promote(promotion) => self.promote(promotion, now),
+            MemberInput::Disk(done) => self.handle_disk(done, now),
+            MemberInput::Transfer { to } => self.transfer(to, now),
+            MemberInput::Stop => self.stop(now),
+            link_event => self.handle_link(link_event, now),
+        }
+        self.process_outputs(now);
+    }
+
+    /// Handles a commit that is directly followed by another one. A serving follower applies the whole run together,
+    /// when the last commit arrives through [`Member::handle`].
+    pub fn handle_commit_of_many(&mut self, link: LinkId, packet: Packet, now: Now) {
+        let input = MemberInput::Packet { link, packet };
+        match &self.phase {
+            Phase::Learning(learning) if learning.serves_through(link) => self.handle_link(input, now),
+            _ => self.handle(input, now),
+        }
+    }
+
+    /// Does the work that is due.
+    pub fn timeout(&mut self, now: Now) {
+        match &mut self.phase {
+            Phase::Electing(electing) => {
+                let readiness = electing.timeout(&mut self.cx, now);
+                self.look_if_ready(readiness, now);
+            }
+            Phase::Leading(leading) => leading.timeout(&mut self.cx, now),
+            Phase::Learning(learning) => {
+                if let Err(cause) = learning.timeout(&mut self.cx, now) {
+                    self.end_role(cause, now);
+                }
+                self.cx.node.handle_timeout(now);
+            }
+        }
+        self.process_outputs(now);
+        if self.cx.second_site.get().is_some_and(|sites| now.mono >= sites.poll_timeout()) {
+            self.refresh_sites(now);
+            self.process_outputs(now);
+        }
+    }
+
+    /// When to call [`Member::timeout`] at the latest. A time in the past means that work is left.
+    pub fn poll_timeout(&self) -> Instant {
+        let phase = match &self.phase {
+            Phase::Electing(electing) => electing.poll_timeout(&self.cx).unwrap_or(Instant(u64::MAX)),
+            Phase::Leading(leading) => leading.poll_timeout(&self.cx),
+            Phase::Learning(learning) => learning.poll_timeout(&self.cx),
+        };
+        self.cx.second_site.get().map_or(phase, |sites| phase.min(sites.poll_timeout()))
+    }
+
+    /// The next output. Small packets come last, joined into one item per link.
+    pub fn poll_output(&mut self) -> Option<MemberOutput> {
+        self.cx.outbox.pop()
+    }
+
+    fn handle_notification(&mut self, from: ServerId, note: &Notification, now: Now) {
+        match &mut self.phase {
+            Phase::Leading(leading) if note.state == PeerState::Looking => {
+                leading.voter_is_looking(from, &self.cx, now)
+            }
+            Phase::Learning(learning) => {
+                if let Err(cause) = learning.check_notification(from, note) {
+                    self.end_role(cause, now);
+                }
+            }
+            _ => {}
+        }
+        // The last-copy rules see the notification before the election does, so that an empty member withdraws its vote
+        // before that vote could help a candidate to win.
+        if self.cx.membership.quorums().votes(from) {
+            self.cx.committed.hear(from, note);
+            if let Some(survey) = self.cx.history.survey() {
+                survey.hear(from, note, self.cx.config.me, *self.cx.promises.last.get());
+                self.reconsider_vote(now);
+            }
+        }
+        if !self.has_withdrawn() {
+            self.cx.election.handle(from, note, now.mono);
+        }
+    }
+
+    fn handle_peer_lost(&mut self, peer: ServerId, now: Now) {
+        self.update_sites(now, |sites| sites.lost(peer, now.mono));
+        if let Some(survey) = self.cx.history.survey() {
+            survey.lost(peer);
+        }
+        self.reconsider_vote(now);
+        self.cx.election.lost(peer, now.mono);
+    }
+
+    fn reconsider_vote(&mut self, now: Now) {
+        if let Phase::Electing(electing) = &self.phase {
+            electing.reconsider_vote(&mut self.cx, now);
+        }
+    }
+
+    fn handle_link(&mut self, input: MemberInput, now: Now) {
+        match &mut self.phase {
+            Phase::Electing(electing) => electing.handle_link(input, &mut self.cx),
+            Phase::Leading(leading) => leading.handle_link(input, &mut self.cx, now),
+            Phase::Learning(learning) => {
+                if let Err(cause) = learning.handle_link(input, &mut self.cx, now) {
+                    self.end_role(cause, now);
+                }
+            }
+        }
+    }
+
+    /// Passes messages between the parts until none of them has an output left.
+    fn process_outputs(&mut self, now: Now) {
+        let mut source = match &mut self.phase {
+            Phase::Electing(_) => SyncSource::Nobody,
+            Phase::Leading(leading) => leading.sync_source(),
+            Phase::Learning(learning) => learning.sync_source(),
+        };
+        source.send_due_snapshots(&mut self.cx.node, &mut self.cx.outbox, now);
+        loop {
+            let role_progressed = self.process_role_outputs(now);
+            let election_progressed = self.process_election_outputs(now);
+            if !role_progressed && !election_progressed {
+                break;
+            }
+        }
+        self.track_commits(now);
+        if let Phase::Leading(leading) = &mut self.phase {
+            leading.renew_sessions(&mut self.cx, now);
+        }
+    }
+
+    fn process_role_outputs(&mut self, now: Now) -> bool {
+        let outcome = match &mut self.phase {
+            Phase::Electing(_) => return false,
+            Phase::Leading(leading) => leading.process_outputs(&mut self.cx, now),
+            Phase::Learning(learning) => learning.process_outputs(&mut self.cx, now),
+        };
+        outcome.unwrap_or_else(|cause| {
+            self.role_gave_up(cause, now);
+            true
+        })
+    }
+
+    fn process_election_outputs(&mut self, now: Now) -> bool {
+        let mut progressed = false;
+        while let Some(output) = self.cx.election.poll_output() {
+            progressed = true;
+            match output {
+                ElectionOutput::Send { to, note } => self.cx.outbox.push(MemberOutput::Notify { to, note }),
+                ElectionOutput::Elected { state, vote } => self.begin_role(Appointment { state, vote }, now),
+                ElectionOutput::NewerConfig(ensemble) => {
+                    // This member missed a reconfiguration. The votes so far were counted against the wrong quorum.
+                    if let Phase::Electing(electing) = &mut self.phase
+                        && electing.is_looking()
+                    {
+                        self.cx.activate_config(&ensemble, None, None);
+                        electing.begin_election(&mut self.cx, now);
+                    }
+                }
+            }
+        }
+        progressed
+    }
+
+    /// Raises the bound of what is known to be committed, and passes it to the disk from time to time.
+    fn track_commits(&mut self, now: Now) {
+        // Before a member serves, its node has applied the whole log, including proposals that were never committed.
+        let Some(leader_and_epoch) = self.serving_under() else { return };
+        let cx = &mut self.cx;
+        // The bound describes the local log, and the others can commit a transaction before it is durable here.
+        cx.committed.raise(cx.node.committed().min(*cx.promises.last.get()), leader_and_epoch);
+        if cx.config.record_commits
+            && let Some(upto) = cx.committed.take_due_record(now.mono)
+        {
+            cx.outbox.disk(DiskOp::Committed(upto));
+        }
+    }
+
+    /// The leader and its epoch, once this member has reached the broadcast phase.
+    fn serving_under(&self) -> Option<(ServerId, u32)> {
+        match &self.phase {
+            Phase::Electing(_) => None,
+            Phase::Leading(leading) => leading.established_epoch().map(|epoch| (self.cx.config.me, epoch)),
+            Phase::Learning(learning) => learning.serving_under(),
+        }
+    }
+
+    fn has_withdrawn(&self) -> bool {
+        matches!(&self.phase, Phase::Electing(electing) if electing.has_withdrawn())
+    }
+}
+
+/// Access for the I/O layer.
+impl Member {
+    /// The replicated state machine.
+    pub fn node(&self) -> &Node {
+        &self.cx.node
+    }
+
+    /// The state that the tasks of client connections share with the node.
+    pub fn shared(&self) -> Arc<Shared> {
+        self.cx.node.shared()
+    }
+
+    /// Collects the client connections that have had output since the last call, each once.
+    pub fn take_dirty_conns(&mut self, into: &mut Vec<Arc<Conn>>) {
+        self.cx.node.take_dirty_conns(into);
+    }
+
+    /// The number of requests and transactions that are not finished yet.
+    pub fn in_process(&self) -> usize {
+        let delayed = match &self.phase {
+            Phase::Leading(leading) => leading.delayed_inputs(),
+            _ => 0,
+        };
+        self.cx.node.in_process() + delayed
+    }
+
+    /// Drops a request that never reached the node, and closes its connection.
+    pub fn abandon(&mut self, request: Request) {
+        self.cx.node.abandon(request);
+    }
+
+    /// The link that should not be read for now, because the disk is installing the snapshot that came over it.
+    pub fn installing(&self) -> Option<LinkId> {
+        match &self.phase {
+            Phase::Learning(learning) => learning.installing(),
+            _ => None,
+        }
+    }
+
+    /// The epochs and the end of the log, as far as they are durable.
+    pub fn promises(&self) -> &Promises {
+        &self.cx.promises
+    }
+
+    /// Whether the member lacks a history that it can vouch for, and has to get one from a leader.
+    pub fn relearns(&self) -> bool {
+        self.cx.history.needs_repair()
+    }
+
+    /// Whether the member refuses to follow the leader, because that would delete committed transactions.
+    pub fn refuses_leader(&self) -> bool {
+        self.cx.committed.is_refusing()
+    }
+
+    /// The active configuration, and the proposed one.
+    pub fn membership(&self) -> &Membership {
+        &self.cx.membership
+    }
+
+    pub fn role(&self) -> ServerRole {
+        match &self.phase {
+            Phase::Electing(electing) => electing.role(),
+            Phase::Leading(_) => ServerRole::Leader,
+            Phase::Learning(learning) => learning.role(),
+        }
+    }
+
+    /// A leader's synchronized learners: the link, the server, whether it is an observer, and its last acknowledgement.
+    pub fn learners(&self) -> Vec<(LinkId, ServerId, bool, Zxid)> {
+        match &self.phase {
+            Phase::Leading(leading) => leading.learners(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// `None` without a second site.
+    pub fn site_status(&self) -> Option<SiteStatus> {
+        self.cx.second_site.get().map(Sites::status)
+    }
+
+    pub fn status(&self) -> MemberStatus {
+        let voters = self.cx.membership.active().voters().len();
+        let mut status = MemberStatus::new(self.role(), *self.cx.promises.current.get(), voters);
+        match &self.phase {
+            Phase::Electing(_) => {}
+            Phase::Leading(leading) => leading.describe(&mut status, &self.cx),
+            Phase::Learning(learning) => learning.describe(&mut status),
+        }
+        status
+    }
+
+    /// The vote that gave this member its role.
+    #[cfg(test)]
+    pub(super) fn vote(&self) -> Option<crate::zab::Vote> {
+        match &self.phase {
+            Phase::Electing(_) => None,
+            Phase::Leading(leading) => Some(leading.vote()),
+            Phase::Learning(learning) => Some(learning.vote()),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The changes of phase. This is the only file that replaces a member's phase.
+
+use super::{Member, Phase};
+use crate::peer::PeerState;
+use crate::replica::member::electing::{Electing, Readiness};
+use crate::replica::member::leading::Leading;
+use crate::replica::member::learning::Learning;
+use crate::replica::member::role_end::{Appointment, Inheritance, RoleEnd};
+use crate::replica::{DiskOp, Input};
+use crate::types::{Now, ServerId, ServerRole, Zxid, mutant};
+use crate::zab::{Vote, Window};
+use std::collections::VecDeque;
+
+impl Member {
+    /// Looks for a leader, if the tree has reached the end of the log.
+    pub(super) fn look_if_ready(&mut self, readiness: Readiness, now: Now) {
+        let (Readiness::Ready, Phase::Electing(electing)) = (readiness, &mut self.phase) else { return };
+        if self.cx.transfer.is_stopping() {
+            self.withdraw(RoleEnd::Stopping, now);
+        } else if let Some(appointment) = electing.take_designated_role(&self.cx) {
+            self.begin_role(appointment, now);
+        } else {
+            electing.schedule_election(&mut self.cx, now);
+        }
+    }
+
+    /// Takes the role that an election or a reconfiguration has given this member.
+    pub(super) fn begin_role(&mut self, appointment: Appointment, now: Now) {
+        let Appointment { state, vote } = appointment;
+        let Phase::Electing(electing) = &mut self.phase else { return };
+        if !electing.is_looking() {
+            return;
+        }
+        let cx = &mut self.cx;
+        match state {
+            PeerState::Leading => {
+                if let Err(why) = cx.second_site.check_may_lead(&cx.promises) {
+                    electing.decline(why, cx, now);
+                    return self.return_votes_if_outdated(now);
+                }
+                // Learners read from the leader's vote where its history ended (see `Committed`). A vote that came from a
+                // reconfiguration, or back from another member, may name an earlier zxid.
+                let vote = Vote { zxid: *cx.promises.last.get(), ..vote };
+                cx.election.settle(state, vote);
+                let (window, early_learners) = electing.finish();
+                self.phase = Phase::Leading(Box::new(Leading::begin(vote, window, early_learners, cx, now)));
+            }
+            PeerState::Following | PeerState::Observing => {
+                cx.election.settle(state, vote);
+                let (window, early_learners) = electing.finish();
+                early_learners.hang_up(&format!("{} leads", vote.leader), &mut cx.outbox);
+                let learning = Learning::begin(appointment, window, &mut self.masters, cx, now);
+                self.phase = Phase::Learning(Box::new(learning));
+            }
+            PeerState::Looking => unreachable!("an appointment names a role"),
+        }
+    }
+
+    /// The role has found, while processing its outputs, that it cannot go on.
+    pub(super) fn role_gave_up(&mut self, cause: RoleEnd, now: Now) {
+        match &cause {
+            // The transfer that `stop` began is over, successfully or not.
+            RoleEnd::SteppedDown(_) | RoleEnd::Stopping if self.cx.transfer.is_stopping() => {
+                self.withdraw(cause, now)
+            }
+            RoleEnd::SteppedDown(why) => {
+                // A successful transfer has been answered already, so this reports only one that was interrupted.
+                self.cx.transfer.answer(Err(format!("the leader stepped down: {why}")), &mut self.cx.outbox);
+                self.end_role(cause, now);
+            }
+            _ => self.end_role(cause, now),
+        }
+    }
+
+    /// Ends the role, if there is one. The next election begins when the disk has finished the role's operations.
+    pub(super) fn end_role(&mut self, cause: RoleEnd, now: Now) {
+        match &self.phase {
+            Phase::Electing(_) => return,
+            Phase::Leading(_) => {}
+            Phase::Learning(learning) => self.masters.set_failed(learning.unproven_master()),
+        }
+        let delayed_inputs = self.close_role(&cause);
+        let cx = &mut self.cx;
+        cx.election.resign();
+        cx.node.look(now);
+        if let Some(survey) = cx.history.survey() {
+            survey.restart();
+        }
+        if let Some(divergence) = cx.node.divergence() {
+            cx.history.suspect();
+            cx.outbox.disk(DiskOp::Keep(Box::new(divergence.clone())));
+        }
+        self.reject(delayed_inputs, now);
+        // The disk has one queue, so its answer to this operation comes after the answers to all of the role's.
+        self.cx.outbox.disk(DiskOp::Settle);
+        self.cx.report_no_leader(ServerRole::Looking, cause);
+        if mutant::on("log-runs-on") {
+            self.log_settled(self.cx.promises.last, now);
+        }
+    }
+
+    /// Ends the role and stops taking part: until there is room after [`RoleEnd::DiskFull`], otherwise for good.
+    pub(super) fn withdraw(&mut self, cause: RoleEnd, now: Now) {
+        let had_withdrawn = self.has_withdrawn();
+        let delayed_inputs = self.close_role(&cause);
+        if let Phase::Electing(electing) = &mut self.phase {
+            electing.withdraw(cause.clone(), &mut self.cx);
+        }
+        if !had_withdrawn {
+            self.cx.node.look(now);
+            self.reject(delayed_inputs, now);
+            self.cx.report_no_leader(ServerRole::Stopped, cause);
+        }
+    }
+
+    /// Closes the links of the role, if there is one, and enters [`Electing`]. Returns the inputs that a leader delayed.
+    fn close_role(&mut self, cause: &RoleEnd) -> VecDeque<Input> {
+        let electing = |inheritance| Phase::Electing(Box::new(Electing::new(cause.clone(), inheritance)));
+        // A role is consumed when it ends, so a placeholder stands in until its inheritance is known.
+        let placeholder = electing(Inheritance::of_window(Window::new(0, Zxid::ZERO, Vec::new())));
+        let why = cause.to_string();
+        let (phase, delayed_inputs) = match std::mem::replace(&mut self.phase, placeholder) {
+            Phase::Leading(leading) => {
+                let (inheritance, delayed_inputs) = leading.end(&why, &mut self.cx);
+                (electing(inheritance), delayed_inputs)
+            }
+            Phase::Learning(learning) => (electing(learning.end(&why, &mut self.cx)), VecDeque::new()),
+            unchanged @ Phase::Electing(_) => (unchanged, VecDeque::new()),
+        };
+        self.phase = phase;
+        delayed_inputs
+    }
+
+    /// Passes inputs to a node that has stopped serving, which takes them off the counts of outstanding requests.
+    fn reject(&mut self, inputs: VecDeque<Input>, now: Now) {
+        for input in inputs {
+            self.cx.node.handle(input, now);
+        }
+    }
+
+    /// Begins to transfer the leadership, or answers at once why that is not possible.
+    pub(super) fn transfer(&mut self, to: Option<ServerId>, now: Now) {
+        self.cx.transfer.begin();
+        let begun = match &mut self.phase {
+            Phase::Leading(_) if to == Some(self.cx.config.me) => Err("this member leads already".into()),
+            Phase::Leading(leading) => leading.hand_over(to, now),
+            _ => Err("this member does not lead".into()),
+        };
+        if begun.is_err() {
+            self.cx.transfer.answer(begun, &mut self.cx.outbox);
+        }
+    }
+
+    /// The server is shutting down. A leader hands over first, so that the ensemble is not without one for long.
+    pub(super) fn stop(&mut self, now: Now) {
+        self.cx.transfer.begin_shutdown();
+        if let Phase::Leading(leading) = &mut self.phase
+            && leading.hand_over(None, now).is_ok()
+        {
+            return;
+        }
+        self.cx.transfer.answer(Ok(()), &mut self.cx.outbox);
+        self.withdraw(RoleEnd::Stopping, now);
+    }
+}

@@ -1,0 +1,36 @@
+//! Pseudo-random numbers for pauses and shuffles. The seed comes from the I/O layer, so a simulation can be replayed.
+
+use std::time::Duration;
+
+/// The SplitMix64 generator.
+#[derive(Debug)]
+pub(super) struct Random {
+    state: u64,
+}
+
+impl Random {
+    pub fn new(seed: u64) -> Random {
+        Random { state: seed }
+    }
+
+    /// A number below `bound`, or 0 if `bound` is 0.
+    fn below(&mut self, bound: u64) -> u64 {
+        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.state;
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (z ^ (z >> 31)).checked_rem(bound).unwrap_or(0)
+    }
+
+    /// A whole number of milliseconds below `limit`, or zero if `limit` is zero.
+    pub fn pause(&mut self, limit: Duration) -> Duration {
+        Duration::from_millis(self.below(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX)))
+    }
+
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        for end in (1..items.len()).rev() {
+            let other = self.below(end as u64 + 1);
+            items.swap(end, usize::try_from(other).unwrap_or_default());
+        }
+    }
+}
