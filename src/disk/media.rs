@@ -33,7 +33,7 @@ pub enum Op {
     Extend(Ino, u64),
     /// From, to, and the file that moves.
     Rename(PathBuf, PathBuf, Ino),
-    /// A name goes away.
+    /// The name of a file or of an empty folder goes away.
     Remove(PathBuf),
     /// A folder.
     Mkdir(PathBuf),
@@ -111,6 +111,7 @@ impl State {
             }
             Op::Remove(path) => {
                 self.names.remove(path);
+                self.dirs.remove(path);
             }
             Op::Mkdir(path) => {
                 self.dirs.insert(path.clone());

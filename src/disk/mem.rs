@@ -274,6 +274,16 @@ impl Disk for MemDisk {
         Ok(())
     }
 
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        if !self.list(path)?.is_empty() {
+            return Err(io::ErrorKind::DirectoryNotEmpty.into());
+        }
+        let mut w = self.world();
+        w.turn()?;
+        w.perform(Op::Remove(path.to_owned()));
+        Ok(())
+    }
+
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         let mut w = self.world();
         let mut todo: Vec<PathBuf> =

@@ -30,5 +30,9 @@ pub const COMMIT_RECORD_MS: u64 = 500;
 /// Files of each kind that are kept in `oxkeeper/cut`. The one with the lowest zxid makes room for a new one.
 pub const CUT_FILES: usize = 8;
 
+/// Copies named `before-resync-<zxid>` that are kept. Each is as large as a snapshot with its logs. The oldest one is
+/// removed once a further one is complete.
+pub const RESYNC_COPIES: usize = 3;
+
 /// Largest file in `oxkeeper/cut`, in bytes. A longer tail is saved up to this size.
 pub const CUT_FILE_BYTES: usize = 16 << 20;

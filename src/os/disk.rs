@@ -71,6 +71,10 @@ impl Disk for RealDisk {
         Ok(())
     }
 
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        named(path, std::fs::remove_dir(path))
+    }
+
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         named(path, std::fs::create_dir_all(path))
     }

@@ -6,22 +6,97 @@
 //! # Invariants
 //!
 //! * The copy is durable before this returns. Its `README` is written last; a copy without one is made anew.
-//! * A complete copy is never changed or removed.
+//! * A complete copy is never changed. One made before a promotion is never removed either.
+//! * Only the newest [`RESYNC_COPIES`] other copies are kept. An old one is removed only after the new one is complete.
 
 use super::error::{Result, StorageError};
 use super::names::{self, Dirs};
 use super::snapshot::find_valid;
 use crate::disk::{Disk, DiskFile};
-use crate::limits::STORAGE_READ_BUFFER;
+use crate::limits::{RESYNC_COPIES, STORAGE_READ_BUFFER};
+use crate::types::{Generation, Zxid};
 use std::io;
 use std::path::{Path, PathBuf};
 
 const README: &str = "This server held these data when it met a leader that may lack some. Compare them with the ensemble by \
     `oxkeeper diff`, then remove this directory.\n";
 
-/// Copies the newest snapshot and the logs behind it.
-pub(super) fn preserve<D: Disk>(disk: &D, dirs: &Dirs, name: &str) -> Result<PathBuf> {
-    let root = dirs.data().join(name);
+const RESYNC_PREFIX: &str = "before-resync-";
+
+/// The last line of a README numbers the copy. Zxids do not show which copy is older, because a member that follows a
+/// new ensemble starts again at a low one.
+const NUMBER_PREFIX: &str = "Copy number: ";
+
+/// Far more than a README of ours takes.
+const README_BYTES: usize = 4096;
+
+pub(super) fn before_promotion<D: Disk>(disk: &D, dirs: &Dirs, generation: Generation) -> Result<PathBuf> {
+    preserve(disk, dirs, dirs.data().join(format!("before-promotion-{generation}")), README)
+}
+
+/// Copies the history, which ends at `last`, and removes the oldest copies of this kind.
+pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Result<PathBuf> {
+    let root = dirs.data().join(format!("{RESYNC_PREFIX}{:x}", last.0));
+    let mut others =
+        resync_copies(disk, dirs).map_err(|e| StorageError::io("cannot list", dirs.data(), &e))?;
+    others.retain(|(_, path)| *path != root);
+    let number = others.last().and_then(|(number, _)| *number).unwrap_or(0).saturating_add(1);
+    let text = format!(
+        "{README}Only the {RESYNC_COPIES} newest such directories are kept. To keep this one, move or rename it.\n\
+         {NUMBER_PREFIX}{number}\n"
+    );
+    let root = preserve(disk, dirs, root, &text)?;
+    for (age, (number, path)) in others.iter().rev().enumerate() {
+        if number.is_none() || age + 1 >= RESYNC_COPIES {
+            // The new copy is safe, so a failure here must not stop the member. The next copy tries again.
+            let _ = remove_copy(disk, path);
+        }
+    }
+    Ok(root)
+}
+
+/// The `before-resync-*` directories with their numbers, oldest first. Incomplete ones have no number and come first.
+fn resync_copies<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<(Option<u64>, PathBuf)>> {
+    let mut copies = Vec::new();
+    for entry in disk.list(dirs.data())? {
+        let zxid = entry.name.strip_prefix(RESYNC_PREFIX);
+        if entry.is_dir && zxid.is_some_and(|zxid| u64::from_str_radix(zxid, 16).is_ok()) {
+            let root = dirs.data().join(&entry.name);
+            let readme = root.join("README");
+            // A README that has been edited still marks a complete copy, which then counts as the oldest.
+            let number = disk.exists(&readme)?.then(|| read_number(disk, &readme).unwrap_or(0));
+            copies.push((number, root));
+        }
+    }
+    copies.sort();
+    Ok(copies)
+}
+
+fn read_number<D: Disk>(disk: &D, readme: &Path) -> Option<u64> {
+    let text = String::from_utf8(disk.read_small(readme, README_BYTES).ok()?).ok()?;
+    text.lines().find_map(|line| line.strip_prefix(NUMBER_PREFIX))?.parse().ok()
+}
+
+/// Removes a copy. If an operator has put something next to its `version-2`, that and the directory itself stay.
+fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
+    // The README goes first, so that a crash cannot leave a partial copy that looks complete.
+    let readme = root.join("README");
+    if disk.exists(&readme)? {
+        disk.remove(&readme)?;
+        let _incomplete = disk.sync_dir(root)?;
+    }
+    let folder = Dirs::new(root, root).snap();
+    if disk.exists(&folder)? {
+        empty(disk, &folder)?;
+        let _emptied = disk.sync_dir(&folder)?;
+        disk.remove_dir(&folder)?;
+        let _removed = disk.sync_dir(root)?;
+    }
+    disk.remove_dir(root)
+}
+
+/// Copies the newest snapshot and the logs after it to `root`, unless a complete copy is there already.
+fn preserve<D: Disk>(disk: &D, dirs: &Dirs, root: PathBuf, text: &str) -> Result<PathBuf> {
     let failed = |e| StorageError::io("cannot keep the old history in", &root, &e);
     let (readme, folder) = (root.join("README"), Dirs::new(&root, &root).snap());
     if disk.exists(&readme).map_err(failed)? {
@@ -41,7 +116,7 @@ pub(super) fn preserve<D: Disk>(disk: &D, dirs: &Dirs, name: &str) -> Result<Pat
     for dir in [&folder, &root, dirs.data()] {
         let _names = disk.sync_dir(dir).map_err(failed)?;
     }
-    let _complete = disk.replace(&readme, README.as_bytes()).map_err(failed)?;
+    let _complete = disk.replace(&readme, text.as_bytes()).map_err(failed)?;
     Ok(root)
 }
 
@@ -60,5 +135,62 @@ fn copy<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
         }
         to.write_all_at(&buffer[..read], at)?;
         at += read as u64;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::mem::MemDisk;
+
+    fn with_a_log() -> (MemDisk, Dirs) {
+        let disk = MemDisk::new();
+        let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
+        disk.create_dir_all(&dirs.log()).unwrap();
+        let _written = disk.replace(&dirs.log().join("log.1"), b"transactions").unwrap();
+        (disk, dirs)
+    }
+
+    fn copies(disk: &MemDisk) -> Vec<String> {
+        let mut names: Vec<String> =
+            disk.list(Path::new("/z")).unwrap().into_iter().map(|e| e.name).collect();
+        names.retain(|name| name.starts_with("before-"));
+        names.sort();
+        names
+    }
+
+    #[test]
+    fn the_copies_made_last_are_kept_whatever_their_zxids() {
+        let (disk, dirs) = with_a_log();
+        for zxid in [9, 8, 1, 7, 2, 2] {
+            before_resync(&disk, &dirs, Zxid(zxid)).unwrap();
+        }
+        assert_eq!(copies(&disk), ["before-resync-1", "before-resync-2", "before-resync-7"]);
+        let log = Path::new("/z/before-resync-1/version-2/log.1");
+        assert_eq!(disk.read_small(log, 100).unwrap(), b"transactions");
+    }
+
+    #[test]
+    fn an_interrupted_copy_is_removed_and_displaces_no_complete_one() {
+        let (disk, dirs) = with_a_log();
+        before_resync(&disk, &dirs, Zxid(1)).unwrap();
+        before_resync(&disk, &dirs, Zxid(2)).unwrap();
+        disk.create_dir_all(Path::new("/z/before-resync-3/version-2")).unwrap();
+        before_resync(&disk, &dirs, Zxid(4)).unwrap();
+        assert_eq!(copies(&disk), ["before-resync-1", "before-resync-2", "before-resync-4"]);
+    }
+
+    #[test]
+    fn renamed_copies_and_those_of_promotions_are_never_removed() {
+        let (disk, dirs) = with_a_log();
+        let promotion = before_promotion(&disk, &dirs, Generation::FIRST).unwrap();
+        let renamed = preserve(&disk, &dirs, "/z/before-resync-1.keep".into(), README).unwrap();
+        for zxid in 2..10 {
+            before_resync(&disk, &dirs, Zxid(zxid)).unwrap();
+        }
+        assert_eq!(copies(&disk).len(), RESYNC_COPIES + 2);
+        for root in [promotion, renamed] {
+            assert!(disk.exists(&root.join("version-2/log.1")).unwrap(), "{}", root.display());
+        }
     }
 }

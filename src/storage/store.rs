@@ -177,14 +177,13 @@ impl<D: Disk> Storage<D> {
 
     /// Copies the history aside, once for each generation; returns where it is.
     pub fn preserve(&self, generation: Generation) -> Result<PathBuf> {
-        let name = format!("before-promotion-{generation}");
-        preserve::preserve(&self.disk, &self.dirs, &name).map_err(StorageError::final_even_if_full)
+        preserve::before_promotion(&self.disk, &self.dirs, generation)
+            .map_err(StorageError::final_even_if_full)
     }
 
     /// Copies the history aside, once for each zxid at which it ends; returns where it is.
     pub fn copy(&self, last: Zxid) -> Result<PathBuf> {
-        let name = format!("before-resync-{:x}", last.0);
-        preserve::preserve(&self.disk, &self.dirs, &name).map_err(StorageError::final_even_if_full)
+        preserve::before_resync(&self.disk, &self.dirs, last).map_err(StorageError::final_even_if_full)
     }
 
     /// Saves transactions that are about to be removed from the log. A failure does not latch.

@@ -67,6 +67,10 @@ impl<D: Disk> Disk for ArchiveDisk<D> {
         read_only()
     }
 
+    fn remove_dir(&self, _: &Path) -> io::Result<()> {
+        read_only()
+    }
+
     fn create_dir_all(&self, _: &Path) -> io::Result<()> {
         read_only()
     }
