@@ -11,6 +11,9 @@
 //!   transaction of an earlier epoch after that point is not in its history, however far it has got since.
 //!
 //! Neither reveals a foreign history that had already passed the learner's zxid at its last election.
+//!
+//! A leader whose epoch is lower than the learner's never gets that far, because ZAB makes the learner leave at LEADERINFO.
+//! [`Committed::judge_epoch`] recognizes that case, so that it is reported like the others.
 
 use super::warning::Refusal;
 use crate::limits::COMMIT_RECORD_MS;
@@ -50,6 +53,8 @@ pub struct Committed {
     next_record: Instant,
     /// For each voter that said it leads: its epoch, and the end of its history when it was elected.
     elected_with: BTreeMap<ServerId, (i64, Zxid)>,
+    /// The epoch of a leader that is older than the bound, and when the member first met it.
+    outdated_leader: Option<(u32, Instant)>,
     /// The first refusal since the member last adopted an epoch.
     refusal: Option<Refusal>,
 }
@@ -115,6 +120,7 @@ impl Committed {
     /// The member has adopted an epoch, so it has found a leader that it accepts.
     pub fn adopted(&mut self) {
         self.refusal = None;
+        self.outdated_leader = None;
     }
 
     /// Remembers where the history of a leader ended at its election, if `note` is such a leader's own notification.
@@ -122,6 +128,25 @@ impl Committed {
         if note.state == PeerState::Leading && note.leader == from && note.zxid >= Zxid::ZERO {
             self.elected_with.insert(from, (note.peer_epoch, note.zxid));
         }
+    }
+
+    /// Judges the epoch that a leader proposes. A leader has no transaction of an epoch after its own.
+    ///
+    /// A deposed leader can be met for a moment, through notifications that were delayed. It soon loses its quorum, so only
+    /// one that still leads after `patience` must have been elected by members that lost their data.
+    pub fn judge_epoch(
+        &mut self,
+        leader: ServerId,
+        epoch: u32,
+        patience: Duration,
+        now: Instant,
+    ) -> Option<Refusal> {
+        if epoch >= self.upto.epoch() {
+            return None;
+        }
+        self.outdated_leader.take_if(|(known, _)| *known != epoch);
+        let (_, since) = *self.outdated_leader.get_or_insert((epoch, now));
+        (now >= since + patience).then_some(Refusal { leader, epoch, committed: self.upto })
     }
 
     /// Decides whether the leader has everything up to the bound. `current` is this member's `currentEpoch`.
@@ -194,6 +219,21 @@ mod tests {
     #[test]
     fn the_notification_of_an_earlier_election_proves_nothing() {
         assert_eq!(judge(6, Some((5, Zxid::new(4, 1))), Some(Zxid::new(6, 99))), Judgement::Follow);
+    }
+
+    #[test]
+    fn a_leader_of_an_earlier_epoch_is_refused_only_if_it_keeps_leading() {
+        let mut committed = Committed::new(Zxid::new(5, 16), Zxid::new(5, 20));
+        let mut is_refused = |epoch, millis| {
+            committed
+                .judge_epoch(LEADER, epoch, Duration::from_secs(10), Instant::from_millis(millis))
+                .is_some()
+        };
+        assert!(!is_refused(4, 0));
+        assert!(!is_refused(1, 20_000), "another leader gets its own time");
+        assert!(!is_refused(1, 29_999));
+        assert!(is_refused(1, 30_000));
+        assert!(!is_refused(5, 60_000));
     }
 
     #[test]

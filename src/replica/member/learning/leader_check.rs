@@ -5,7 +5,7 @@ use crate::replica::DiskOp;
 use crate::replica::member::context::Context;
 use crate::replica::member::io::MemberOutput;
 use crate::replica::member::last_copy::{Judgement, Offer, Refusal, Warning};
-use crate::types::{LinkId, Zxid};
+use crate::types::{Instant, LinkId, ServerId, Zxid};
 use crate::zab::Window;
 
 /// Decides whether this member may synchronize with the leader that makes `offer`.
@@ -14,23 +14,39 @@ pub(super) fn check_offer(offer: Offer, cx: &mut Context) -> Result<(), Refusal>
     if cx.second_site.unadopted_generation(&cx.promises).is_some() {
         return Ok(());
     }
-    let copy = DiskOp::Copy(*cx.promises.last.get());
     match cx.committed.judge(offer, *cx.promises.current.get()) {
         Judgement::Follow => Ok(()),
         Judgement::Restored => {
-            cx.outbox.disk(copy);
+            cx.outbox.disk(DiskOp::Copy(*cx.promises.last.get()));
             Ok(())
         }
-        Judgement::Refuse(refusal) => {
-            // The member meets the same leader again after every tick. One error and one copy are enough.
-            if cx.committed.refuse(refusal) {
-                cx.outbox.push(MemberOutput::Warning(Warning::Refused(refusal)));
-                // The refusal is not stored. After a restart the other history may no longer be recognizable as foreign.
-                cx.outbox.disk(copy);
-            }
-            Err(refusal)
-        }
+        Judgement::Refuse(refusal) => refuse(refusal, cx),
     }
+}
+
+/// Checks the epoch in the leader's LEADERINFO. The protocol rejects an outdated one too, but only this tells the operator
+/// that the ensemble has lost data.
+pub(super) fn check_epoch(
+    leader: ServerId,
+    epoch: u32,
+    cx: &mut Context,
+    now: Instant,
+) -> Result<(), Refusal> {
+    let patience = cx.config.tick * cx.config.init_limit;
+    match cx.committed.judge_epoch(leader, epoch, patience, now) {
+        Some(refusal) => refuse(refusal, cx),
+        None => Ok(()),
+    }
+}
+
+fn refuse(refusal: Refusal, cx: &mut Context) -> Result<(), Refusal> {
+    // The member meets the same leader again after every tick. One error and one copy are enough.
+    if cx.committed.refuse(refusal) {
+        cx.outbox.push(MemberOutput::Warning(Warning::Refused(refusal)));
+        // The refusal is not stored. After a restart the other history may no longer be recognizable as foreign.
+        cx.outbox.disk(DiskOp::Copy(*cx.promises.last.get()));
+    }
+    Err(refusal)
 }
 
 /// Has the disk remove the transactions after `to`, and saves them first. `recent` is the end of the log.

@@ -202,6 +202,11 @@ impl Learning {
 
     /// A packet from the master.
     fn handle_packet(&mut self, packet: Packet, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+        // A relay may still be in an earlier epoch than the leader.
+        if packet.kind == PacketKind::LeaderInfo && !self.uplink.is_relayed() {
+            leader_check::check_epoch(self.vote.leader, packet.zxid.epoch(), cx, now.mono)
+                .map_err(RoleEnd::Refused)?;
+        }
         if !self.is_serving
             && let Some(offer) = self.offer_in(&packet)
         {

@@ -108,6 +108,35 @@ fn a_leader_without_the_committed_data_is_refused_until_the_operator_decides() {
 }
 
 #[test]
+fn a_leader_whose_epoch_is_lower_than_that_of_the_data_is_reported_too() {
+    let mut cluster = Cluster::new(3, as_in_production);
+    let first = cluster.elect();
+    cluster.kill(first);
+    cluster.elect();
+    cluster.start(first);
+    cluster.elect();
+    let mut client = cluster.connect(1);
+    assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
+    cluster.pass(2000);
+    let last = *cluster.servers[&1].member.promises().last.get();
+    assert!(last.epoch() > 1);
+    let survivor = MemDisk::with(cluster.disks[&1].state());
+    (1..=3).for_each(|id| cluster.kill(id));
+    cluster.disks = [(1, survivor)].into();
+
+    // The two empty members start again at epoch 1.
+    cluster.start(2);
+    cluster.start(3);
+    cluster.elect();
+    cluster.start(1);
+    cluster.pass(15_000);
+    assert!(cluster.servers[&1].member.refuses_leader());
+    assert!(warned(&cluster, |warning| matches!(warning, Warning::Refused(_))));
+    let readme = format!("/data/before-resync-{:x}/README", last.0);
+    assert!(cluster.disks[&1].exists(readme.as_ref()).unwrap());
+}
+
+#[test]
 fn an_uncommitted_tail_is_saved_before_it_is_cut() {
     let mut cluster = Cluster::new(3, as_in_production);
     let leader = cluster.elect();
