@@ -78,6 +78,8 @@ impl Leading {
 
     /// Closes all links. Also returns the delayed client inputs, which the node has to reject once it has stopped serving.
     pub fn end(self, why: &str, cx: &mut Context) -> (Inheritance, VecDeque<Input>) {
+        // A successful transfer has been answered already, so this reports only one that was interrupted.
+        cx.transfer.answer(Err(format!("the leader stepped down: {why}")), &mut cx.outbox);
         for link in self.leader.links() {
             cx.outbox.hang_up(link, why.to_owned());
         }

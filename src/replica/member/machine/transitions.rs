@@ -58,15 +58,10 @@ impl Member {
 
     /// The role has found, while processing its outputs, that it cannot go on.
     pub(super) fn role_gave_up(&mut self, cause: RoleEnd, now: Now) {
-        match &cause {
+        match cause {
             // The transfer that `stop` began is over, successfully or not.
             RoleEnd::SteppedDown(_) | RoleEnd::Stopping if self.cx.transfer.is_stopping() => {
-                self.withdraw(cause, now)
-            }
-            RoleEnd::SteppedDown(why) => {
-                // A successful transfer has been answered already, so this reports only one that was interrupted.
-                self.cx.transfer.answer(Err(format!("the leader stepped down: {why}")), &mut self.cx.outbox);
-                self.end_role(cause, now);
+                self.withdraw(cause, now);
             }
             _ => self.end_role(cause, now),
         }

@@ -191,6 +191,19 @@ fn alone_it_leads() {
 }
 
 #[test]
+fn a_transfer_is_answered_when_the_role_ends_before_it_completes() {
+    for request in [MemberInput::Transfer { to: None }, MemberInput::Stop] {
+        let mut cluster = Cluster::new(3, |_| {});
+        let leader = cluster.elect();
+        cluster.give(leader, request);
+        cluster.give(leader, MemberInput::Disk(DiskDone::Failed("I/O error".into())));
+        cluster.settle();
+        let expected = "the leader stepped down: the storage failed: I/O error";
+        assert_eq!(cluster.servers[&leader].transferred, [Err(expected.to_owned())]);
+    }
+}
+
+#[test]
 fn the_leadership_is_handed_over_on_request_and_at_stop() {
     let mut cluster = Cluster::new(3, |_| {});
     assert_eq!(cluster.elect(), 3);
