@@ -17,7 +17,6 @@ use crate::replica::{DiskDone, DiskOp, ReplicaConfig, Silent};
 use crate::storage::log::iter::LogIter;
 use crate::storage::{Dirs, Room, Rules};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
-use crate::zab::Proposal;
 use crate::zab::sites::PromotionReport;
 use bytes::BytesMut;
 use std::collections::BTreeMap;
