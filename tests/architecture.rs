@@ -37,7 +37,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("tls", &["os", "auth"]),
     ("kerberos", &["os", "auth", "peer", "jute"]),
     ("client", &["proto", "jute", "tls", "kerberos", "auth"]),
-    ("net", &["proto", "peer", "jute", "tls", "kerberos", "replica", "os", "admin", "metrics", "auth"]),
+    (
+        "net",
+        &["proto", "peer", "jute", "tls", "kerberos", "replica", "os", "admin", "metrics", "auth", "zab"],
+    ),
     ("admin", &["metrics", "os", "auth"]),
     ("metrics", &["os", "auth"]),
     ("audit", &["os", "metrics"]),

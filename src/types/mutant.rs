@@ -56,6 +56,12 @@ pub const ALL: &[(&str, &str)] = &[
         "joiner-keeps-observing",
         "a member that started as an observer keeps observing when it is made a voter",
     ),
+    ("call-back-waits", "a member that asks for a call-back waits for the end of the redial back-off"),
+    ("addresses-in-turn", "an address of a member is tried only after the one before it has failed"),
+    (
+        "retry-awaits-silent-address",
+        "an address that refused is tried again only after all others have failed",
+    ),
     ("settled-silent", "members that have a role do not answer who looks (ZOOKEEPER-1732)"),
     ("epoch-told-unwritten", "a leader tells its epoch before it is written (ZOOKEEPER-1291)"),
     ("leads-while-establishing", "a leader serves before a quorum has its history (ZOOKEEPER-790)"),

@@ -11,6 +11,7 @@
 //! * A proposal is contiguous with what was before it, or the link ends.
 
 mod choice;
+pub mod dialling;
 pub mod election;
 pub mod leader;
 pub mod learner;

@@ -26,6 +26,7 @@ use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::{Conn, Who, ended};
 use crate::peer::{Initial, InitialDecoded};
 use crate::types::ServerId;
+use crate::zab::dialling::Incoming;
 
 /// The id of observers of before 3.5, which have none of their own.
 const OBSERVER: ServerId = ServerId(i64::MAX);
@@ -150,24 +151,20 @@ async fn greet(shared: &Arc<Shared>, mut conn: Conn, from: SocketAddr) {
     if !book.knows(server) {
         info!(%from, %server, "a server outside of the configuration calls; it may be about to join");
     }
-    if !shared.peers.says(server, said, |id| book.knows(id)) {
+    if !shared.peers.announce(server, said, |id| book.knows(id)) {
         return shared.acceptor.complaints.closed(from, "too many servers outside of the configuration");
     }
     decide(shared, conn, server, &who, from);
 }
 
-/// Who has the larger id keeps the connection.
+/// Keeps the connection of an authenticated member, or calls the member back.
 fn decide(shared: &Arc<Shared>, conn: Conn, server: ServerId, who: &Who, from: SocketAddr) {
-    if server > shared.config.me {
-        if *who == Who::Left {
-            return shared.acceptor.complaints.left(from, "it went away");
+    match shared.peers.incoming(server) {
+        Incoming::Keep if *who == Who::Left => shared.acceptor.complaints.left(from, "it went away"),
+        Incoming::Keep => notifications::begin(shared, server, conn, from),
+        Incoming::CallBack => {
+            drop(conn);
+            dial::begin_if_needed(shared, server);
         }
-        return notifications::begin(shared, server, conn, from);
-    }
-    // It needs a new connection: what we still believe to have is no good to it.
-    shared.peers.disconnect(server);
-    drop(conn);
-    if shared.peers.start_dialling(server) {
-        dial::begin(shared, server);
     }
 }

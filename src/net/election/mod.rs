@@ -4,17 +4,14 @@
 //! |---|---|
 //! | [`config`] | settings |
 //! | `address_book` | who is where |
-//! | `peers` | what is to be said to whom, and over which connection |
+//! | `peers` | the channel of each member, and the connection that it uses |
 //! | `accept` | connections that come in |
 //! | `dial` | connections that are made |
 //! | `notifications` | notifications over a connection |
 //!
 //! # Invariants
 //!
-//! * Of two members the one with the larger id keeps the connections that it makes; the other one closes its own as
-//!   soon as it has said who it is, and is called back (`QuorumCnxManager`).
-//! * A member is told the newest notification alone; one that was overtaken before it left is never sent. On a new
-//!   connection the last vote is said again, because it may have been lost with the old one.
+//! * [`crate::zab::dialling`] decides who dials whom and when, and what is sent. This module only carries that out.
 //! * Nothing here waits for a member: [`ElectionNetwork::send`] returns at once, whatever state its connection is in.
 //! * Notifications come with the id that the connection was admitted with, not with one that they claim.
 
@@ -40,7 +37,7 @@ use super::peering::{PeerAcceptor, PeerAuth};
 use crate::config::quorum::{Ensemble, Member};
 use crate::jute::Writer;
 use crate::limits::ELECTION_THREADS;
-use crate::peer::{Heartbeat, Notification, PeerState};
+use crate::peer::{Heartbeat, Notification};
 use crate::types::ServerId;
 
 use address_book::AddressBook;
@@ -114,12 +111,13 @@ impl ElectionNetwork {
         events: ElectionEvents,
     ) -> Result<ElectionNetwork, String> {
         let sockets = accept::bind(&config.listen, config.bind_tries)?;
+        let peers = Peers::new(config.me, config.redial);
         let shared = Arc::new(Shared {
             book: AddressBook::new(config.own.clone()),
             config,
             auth,
             events,
-            peers: Peers::default(),
+            peers,
             acceptor: Arc::new(PeerAcceptor::new("election", ELECTION_THREADS)?),
             open: Mutex::default(),
             moving: tokio::sync::Mutex::default(),
@@ -146,20 +144,15 @@ impl ElectionNetwork {
     /// Tells a member something, as soon as there is a connection to it; one is made if there is none.
     pub fn send(&self, to: ServerId, note: &Notification) {
         let frame = framed(|body| note.encode(body));
-        // Who leads or follows answers a question, which is asked again. Said again later, it may not be true any more.
-        let repeats = note.state == PeerState::Looking;
-        if self.shared.peers.post(to, frame, repeats) {
-            dial::begin(&self.shared, to);
-        }
+        self.shared.peers.post(to, |channel| channel.post(frame, note.state));
+        dial::begin_if_needed(&self.shared, to);
     }
 
-    /// Sends a heartbeat; it replaces no notification. Only the member with the larger id connects for it: calls of the
-    /// other one, several a second, would end each new connection of a slow network.
+    /// Sends a heartbeat. It replaces no notification, and only the member with the larger id connects for it.
     pub fn send_heartbeat(&self, to: ServerId, heartbeat: &Heartbeat) {
         let frame = framed(|body| heartbeat.encode(body));
-        if self.shared.peers.post_heartbeat(to, frame, to < self.shared.config.me) {
-            dial::begin(&self.shared, to);
-        }
+        self.shared.peers.post(to, |channel| channel.post_heartbeat(frame));
+        dial::begin_if_needed(&self.shared, to);
     }
 
     /// Members that there is a connection to.

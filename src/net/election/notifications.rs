@@ -47,19 +47,19 @@ pub fn socket_options(stream: &TcpStream, config: &ElectionConfig) {
     }
 }
 
-/// Gives a connection its place and runs it.
+/// Registers a connection and runs it.
 pub fn begin(shared: &Arc<Shared>, peer: ServerId, conn: Conn, at: SocketAddr) {
-    let place = shared.peers.connect(peer, at);
-    if let Some(before) = place.instead_of
+    let registered = shared.peers.connect(peer, at);
+    if let Some(before) = registered.instead_of
         && before.ip() != at.ip()
     {
         warn!(%peer, %before, now = %at, "election: this member calls from another address; if both are alive, two servers have the same myid");
     }
     debug!(%peer, %at, "election: connected");
     let me = Arc::clone(shared);
-    let number = place.number;
+    let number = registered.number;
     let task = shared.acceptor.spawn(async move {
-        let why = run(&me, peer, conn, &place.wake, number).await;
+        let why = run(&me, peer, conn, &registered.wake, number).await;
         if !me.peers.ended(peer, number) {
             return;
         }
@@ -81,17 +81,14 @@ async fn run(
     number: u64,
 ) -> Ended {
     let mut pace = Pace::new();
-    let mut fresh = true;
     loop {
-        while let Some(frame) = shared.peers.next(peer, number, fresh) {
-            fresh = false;
+        while let Some(frame) = shared.peers.next(peer, number) {
             match timeout(Duration::from_millis(ELECTION_WRITE_MS), conn.write(&frame)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(e)) => return e.into(),
                 Err(_) => return Ended::Stalled,
             }
         }
-        fresh = false;
         loop {
             match take(&mut conn, peer) {
                 Ok(Some(event)) => {

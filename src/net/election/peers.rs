@@ -1,22 +1,26 @@
-//! What is to be said to whom, and over which connection.
+//! The [`Channel`] of each member, shared between tasks, with the tasks that serve it.
 //!
 //! # Invariants
 //!
-//! * A member has one connection at most; a new one takes the place of the old one, which says nothing any more.
+//! * A member has at most one connection. A new one replaces the old one, over which nothing more is sent.
 //! * Members outside of the configuration are bounded in number.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
 use tokio::task::AbortHandle;
 
 use crate::limits::PEER_STRANGERS;
+use crate::net::peering::clock::Clock;
 use crate::peer::ElectionAddress;
 use crate::types::ServerId;
+use crate::zab::dialling::{Channel, DialStep, Incoming};
 
 /// A connection in use.
 #[derive(Debug)]
@@ -27,42 +31,40 @@ struct Live {
     task: Option<AbortHandle>,
 }
 
-/// One member.
-#[derive(Debug, Default)]
-struct Peer {
-    /// What it was not told yet, and whether that is said again on a new connection.
-    newest: Option<(Bytes, bool)>,
-    /// What it was told last, if that is said again.
-    last: Option<Bytes>,
-    /// The newest heartbeat, if it has not left.
-    heartbeat: Option<Bytes>,
-    live: Option<Live>,
-    dialling: bool,
-    /// It asked to be called while a call was under way, which may have ended with a connection that it gave up.
-    call_again: bool,
-    failures: u32,
-    /// Where it said that it can be called.
-    said: Vec<ElectionAddress>,
-}
-
-impl Peer {
-    /// Wakes the connection. True if the caller has to make one.
-    fn wake(&mut self, may_dial: bool) -> bool {
-        match &self.live {
-            Some(live) => {
-                live.wake.notify_one();
-                false
-            }
-            None => may_dial && !std::mem::replace(&mut self.dialling, true),
+impl Live {
+    fn close(self) {
+        if let Some(task) = self.task {
+            task.abort();
         }
     }
 }
 
+#[derive(Debug)]
+struct Peer {
+    channel: Channel,
+    live: Option<Live>,
+    /// Whether a task is polling the channel for dials.
+    has_dialler: bool,
+    /// Failed dials since the last connection.
+    failures: u32,
+    /// The addresses in the member's last introduction.
+    announced: Vec<ElectionAddress>,
+}
+
+impl Peer {
+    fn uses(&self, connection: u64) -> bool {
+        self.live.as_ref().is_some_and(|live| live.number == connection)
+    }
+}
+
 /// All members.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Peers {
+    me: ServerId,
+    first_pause: Duration,
+    clock: Clock,
     all: Mutex<State>,
-    /// Notified when a member connects or asks to be called.
+    /// Notified when a member connects or asks for a call-back.
     contact: Notify,
 }
 
@@ -72,235 +74,238 @@ struct State {
     connections: u64,
 }
 
-/// How a member has shown that it is up, while it is being dialled.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Contact {
-    /// It has made the connection itself.
-    Connected,
-    /// It has the smaller id, and has called in order to be called back.
-    WantsCall,
-}
-
-/// A new connection's place.
+/// The registration of a new connection.
 #[derive(Debug)]
-pub struct Place {
+pub struct Registered {
     pub number: u64,
-    /// Woken when there is something to say.
+    /// Notified when there is something to send.
     pub wake: Arc<Notify>,
-    /// Where the connection came from whose place it takes.
+    /// The remote address of the connection that it replaces.
     pub instead_of: Option<SocketAddr>,
 }
 
 impl Peers {
-    /// Something to say; `repeats`: again on a new connection. True: there is no connection, and nobody is making one.
-    pub fn post(&self, to: ServerId, frame: Bytes, repeats: bool) -> bool {
-        let mut all = self.all.lock();
-        let peer = all.peers.entry(to).or_default();
-        peer.newest = Some((frame, repeats));
-        peer.wake(true)
+    /// `first_pause` follows the first failed dial of a member.
+    pub fn new(me: ServerId, first_pause: Duration) -> Peers {
+        Peers { me, first_pause, clock: Clock::start(), all: Mutex::default(), contact: Notify::new() }
     }
 
-    /// A heartbeat. True: the caller `may_dial`, there is no connection, and nobody is making one.
-    pub fn post_heartbeat(&self, to: ServerId, frame: Bytes, may_dial: bool) -> bool {
-        let mut all = self.all.lock();
-        let peer = all.peers.entry(to).or_default();
-        peer.heartbeat = Some(frame);
-        peer.wake(may_dial)
+    /// The clock of the times in a [`DialStep`].
+    pub fn clock(&self) -> Clock {
+        self.clock
     }
 
-    /// This member asks to be called: true if nobody does so already. Who does will call once more.
-    pub fn start_dialling(&self, to: ServerId) -> bool {
-        let mut all = self.all.lock();
-        let peer = all.peers.entry(to).or_default();
-        peer.call_again = peer.dialling;
-        self.contact.notify_waiters();
-        !std::mem::replace(&mut peer.dialling, true)
+    fn entry<'a>(&self, all: &'a mut State, member: ServerId) -> &'a mut Peer {
+        all.peers.entry(member).or_insert_with(|| Peer {
+            channel: Channel::new(self.me, member, self.first_pause),
+            live: None,
+            has_dialler: false,
+            failures: 0,
+            announced: Vec::new(),
+        })
     }
 
-    /// Waits until this member is connected, or has asked for a call since the current one began.
-    pub async fn contact(&self, member: ServerId) -> Contact {
-        loop {
-            // Created before the check, so that a change in between is not missed.
-            let changed = self.contact.notified();
-            match self.all.lock().peers.get(&member) {
-                Some(peer) if peer.live.is_some() => return Contact::Connected,
-                Some(peer) if peer.call_again => return Contact::WantsCall,
-                _ => {}
+    fn with<T>(&self, member: ServerId, change: impl FnOnce(&mut Peer) -> T) -> T {
+        change(self.entry(&mut self.all.lock(), member))
+    }
+
+    /// Lets `post` queue a message in a member's channel, and wakes the connection.
+    pub fn post(&self, to: ServerId, post: impl FnOnce(&mut Channel)) {
+        self.with(to, |peer| {
+            post(&mut peer.channel);
+            if let Some(live) = &peer.live {
+                live.wake.notify_one();
             }
-            changed.await;
-        }
+        });
     }
 
-    /// A call is over. False: this member asked for another one meanwhile, and the caller makes it.
-    pub fn stop_dialling(&self, to: ServerId) -> bool {
-        let mut all = self.all.lock();
-        let Some(peer) = all.peers.get_mut(&to) else { return true };
-        peer.dialling = std::mem::take(&mut peer.call_again);
-        !peer.dialling
+    /// Returns true if the caller must start a task that polls [`Peers::poll_dial`] until the channel is idle.
+    pub fn claim_dialling(&self, to: ServerId) -> bool {
+        self.with(to, |peer| peer.channel.is_dialling() && !std::mem::replace(&mut peer.has_dialler, true))
     }
 
-    /// Is there something to say that did not leave, and no connection?
-    pub fn waits(&self, to: ServerId) -> bool {
-        self.all.lock().peers.get(&to).is_some_and(|p| p.newest.is_some() && p.live.is_none())
+    pub fn poll_dial(&self, to: ServerId) -> DialStep {
+        self.with(to, |peer| {
+            let step = peer.channel.poll(self.clock.now());
+            // The task retires under the lock, so that the next message starts a new one.
+            peer.has_dialler = step != DialStep::Idle;
+            step
+        })
     }
 
-    /// Is there a connection?
-    pub fn is_connected(&self, to: ServerId) -> bool {
-        self.all.lock().peers.get(&to).is_some_and(|p| p.live.is_some())
+    /// Completes when any member connects or asks for a call-back.
+    pub fn contact(&self) -> Notified<'_> {
+        self.contact.notified()
     }
 
-    /// Members that there is a connection to.
+    /// See [`Channel::reached`].
+    pub fn reached(&self, to: ServerId) -> bool {
+        self.with(to, |peer| peer.channel.reached())
+    }
+
+    /// See [`Channel::keeps_dialled`].
+    pub fn keeps_dialled(&self, to: ServerId) -> bool {
+        self.with(to, |peer| peer.channel.keeps_dialled())
+    }
+
+    /// See [`Channel::greeted`].
+    pub fn greeted(&self, to: ServerId) {
+        self.with(to, |peer| peer.channel.greeted());
+    }
+
+    /// Records a failed dial. Returns the number of failures in a row, or `None` if the dial was no longer needed.
+    pub fn failed(&self, to: ServerId) -> Option<u32> {
+        self.with(to, |peer| {
+            peer.channel.failed(self.clock.now()).then(|| {
+                peer.failures = peer.failures.saturating_add(1);
+                peer.failures
+            })
+        })
+    }
+
+    /// Decides about a connection that a member has made. A call-back closes the connection in use.
+    pub fn incoming(&self, from: ServerId) -> Incoming {
+        self.with(from, |peer| {
+            let incoming = peer.channel.incoming();
+            if incoming == Incoming::CallBack {
+                if let Some(live) = peer.live.take() {
+                    live.close();
+                }
+                self.contact.notify_waiters();
+            }
+            incoming
+        })
+    }
+
+    /// The members that have a connection.
     pub fn connected(&self) -> Vec<ServerId> {
         let all = self.all.lock();
-        all.peers.iter().filter(|(_, p)| p.live.is_some()).map(|(id, _)| *id).collect()
+        all.peers.iter().filter(|(_, peer)| peer.live.is_some()).map(|(id, _)| *id).collect()
     }
 
-    /// How often in a row it could not be reached, this time included.
-    pub fn failed(&self, to: ServerId) -> u32 {
-        let mut all = self.all.lock();
-        let peer = all.peers.entry(to).or_default();
-        peer.failures = peer.failures.saturating_add(1);
-        peer.failures
+    /// The addresses in a member's last introduction.
+    pub fn announced(&self, of: ServerId) -> Vec<ElectionAddress> {
+        self.all.lock().peers.get(&of).map(|peer| peer.announced.clone()).unwrap_or_default()
     }
 
-    /// Where it said that it can be called.
-    pub fn said(&self, of: ServerId) -> Vec<ElectionAddress> {
-        self.all.lock().peers.get(&of).map(|p| p.said.clone()).unwrap_or_default()
-    }
-
-    /// It said where it can be called. A member outside of the configuration (not `known`) may find no place.
-    pub fn says(&self, of: ServerId, said: Vec<ElectionAddress>, known: impl Fn(ServerId) -> bool) -> bool {
+    /// Records a member's addresses. Returns false if it is not `known` to any configuration, and there are too many such
+    /// members.
+    pub fn announce(
+        &self,
+        of: ServerId,
+        addresses: Vec<ElectionAddress>,
+        known: impl Fn(ServerId) -> bool,
+    ) -> bool {
         let mut all = self.all.lock();
         if !all.peers.contains_key(&of) && !known(of) {
-            // The idle ones give way.
-            all.peers.retain(|id, p| known(*id) || p.live.is_some() || p.dialling);
+            // Idle ones make room.
+            all.peers.retain(|id, peer| {
+                known(*id) || peer.live.is_some() || peer.has_dialler || peer.channel.is_dialling()
+            });
             if all.peers.keys().filter(|id| !known(**id)).count() >= PEER_STRANGERS {
                 return false;
             }
         }
-        all.peers.entry(of).or_default().said = said;
+        self.entry(&mut all, of).announced = addresses;
         true
     }
 
-    /// A connection takes its place; the one before is ended.
-    pub fn connect(&self, to: ServerId, from: SocketAddr) -> Place {
+    /// Registers a new connection, and closes the previous one.
+    pub fn connect(&self, to: ServerId, from: SocketAddr) -> Registered {
         let mut all = self.all.lock();
         all.connections += 1;
         let number = all.connections;
-        let peer = all.peers.entry(to).or_default();
+        let peer = self.entry(&mut all, to);
         peer.failures = 0;
+        peer.channel.connected();
         let wake = Arc::new(Notify::new());
         let before = peer.live.replace(Live { number, from, wake: Arc::clone(&wake), task: None });
         self.contact.notify_waiters();
         let instead_of = before.as_ref().map(|live| live.from);
-        if let Some(task) = before.and_then(|live| live.task) {
-            task.abort();
+        if let Some(live) = before {
+            live.close();
         }
-        Place { number, wake, instead_of }
+        Registered { number, wake, instead_of }
     }
 
-    /// The task of a connection, so that it can be ended.
+    /// Records the task of a connection, so that it can be closed.
     pub fn runs(&self, to: ServerId, number: u64, task: AbortHandle) {
         let mut all = self.all.lock();
         match all.peers.get_mut(&to).and_then(|p| p.live.as_mut()).filter(|live| live.number == number) {
             Some(live) => live.task = Some(task),
-            // Another one was faster.
+            // The connection has been replaced already.
             None => task.abort(),
         }
     }
 
-    /// Ends the connection, if there is one.
-    pub fn disconnect(&self, from: ServerId) {
-        if let Some(peer) = self.all.lock().peers.get_mut(&from)
-            && let Some(task) = peer.live.take().and_then(|live| live.task)
-        {
-            task.abort();
-        }
-    }
-
-    /// A connection ended by itself. True if it was the one in use.
+    /// A connection has ended by itself. Returns true if it was the one in use.
     pub fn ended(&self, from: ServerId, number: u64) -> bool {
         let mut all = self.all.lock();
-        let Some(peer) = all.peers.get_mut(&from) else { return false };
-        if peer.live.as_ref().is_none_or(|live| live.number != number) {
-            return false;
-        }
+        let Some(peer) = all.peers.get_mut(&from).filter(|peer| peer.uses(number)) else { return false };
         peer.live = None;
+        peer.channel.disconnected();
         true
     }
 
-    /// What to say next over a connection; on a `fresh` one what was said last, if there is nothing newer.
-    pub fn next(&self, to: ServerId, number: u64, fresh: bool) -> Option<Bytes> {
-        let mut all = self.all.lock();
-        let peer = all.peers.get_mut(&to)?;
-        if peer.live.as_ref().is_none_or(|live| live.number != number) {
-            return None;
-        }
-        match peer.newest.take() {
-            Some((newest, repeats)) => {
-                peer.last = repeats.then(|| newest.clone());
-                Some(newest)
-            }
-            None => peer.last.clone().filter(|_| fresh).or_else(|| peer.heartbeat.take()),
-        }
+    /// Takes the next message for a connection, if it is still the one in use.
+    pub fn next(&self, to: ServerId, number: u64) -> Option<Bytes> {
+        self.all.lock().peers.get_mut(&to).filter(|peer| peer.uses(number))?.channel.next_frame()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peer::PeerState;
 
     const A: ServerId = ServerId(1);
+
+    fn peers() -> Peers {
+        Peers::new(ServerId(1000), Duration::ZERO)
+    }
 
     fn from(port: u16) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], port))
     }
 
     #[test]
-    fn the_newest_is_said_once_and_the_last_again_on_a_new_connection() {
-        let peers = Peers::default();
-        let say = |text: &'static str| peers.post(A, Bytes::from_static(text.as_bytes()), text != "a role");
-        assert!(say("one"), "somebody has to call");
-        assert!(!say("two"), "somebody does");
+    fn a_replaced_connection_sends_nothing_and_its_end_is_not_reported() {
+        let peers = peers();
+        peers.post(A, |channel| channel.post(Bytes::from("vote"), PeerState::Looking));
         let first = peers.connect(A, from(1));
-        assert_eq!(peers.next(A, first.number, true).as_deref(), Some(&b"two"[..]));
-        assert_eq!(peers.next(A, first.number, false), None);
         let second = peers.connect(A, from(2));
-        assert_eq!((second.instead_of, peers.next(A, first.number, true)), (Some(from(1)), None));
-        assert!(!peers.ended(A, first.number), "the old one's end is no news");
-        assert_eq!(peers.next(A, second.number, true).as_deref(), Some(&b"two"[..]));
-        assert!(!say("three"));
-        assert!(peers.ended(A, second.number) && peers.waits(A));
-        let third = peers.connect(A, from(3));
-        assert_eq!(peers.next(A, third.number, true).as_deref(), Some(&b"three"[..]));
-        assert!(!say("a role"));
-        assert_eq!(peers.next(A, third.number, false).as_deref(), Some(&b"a role"[..]));
-        let fourth = peers.connect(A, from(4));
-        assert_eq!(peers.next(A, fourth.number, true), None, "it may be over");
+        assert_eq!(second.instead_of, Some(from(1)));
+        assert_eq!(peers.next(A, first.number), None);
+        assert!(!peers.ended(A, first.number));
+        assert_eq!(peers.next(A, second.number), Some(Bytes::from("vote")));
+        assert!(peers.ended(A, second.number));
     }
 
     #[test]
-    fn a_member_that_asks_during_a_call_is_called_again() {
-        let peers = Peers::default();
-        assert!(peers.start_dialling(A));
-        assert!(!peers.start_dialling(A), "somebody calls it already");
-        assert!(!peers.stop_dialling(A), "and does so again");
-        assert!(peers.stop_dialling(A));
-        assert!(peers.start_dialling(A));
+    fn one_task_dials_a_member() {
+        let peers = peers();
+        assert!(!peers.claim_dialling(A));
+        for _ in 0..2 {
+            peers.incoming(A);
+            assert!(peers.claim_dialling(A));
+            assert!(!peers.claim_dialling(A));
+            peers.connect(A, from(1));
+            assert_eq!(peers.poll_dial(A), DialStep::Idle);
+        }
     }
 
     #[test]
-    fn strangers_are_bounded_and_the_idle_ones_give_way() {
-        let peers = Peers::default();
+    fn unknown_members_are_bounded_and_idle_ones_make_room() {
+        let peers = peers();
         let known = |id: ServerId| id == A;
         let count = i64::try_from(PEER_STRANGERS).unwrap();
         for id in 2..2 + count {
-            assert!(peers.says(ServerId(id), Vec::new(), known));
+            assert!(peers.announce(ServerId(id), Vec::new(), known));
             peers.connect(ServerId(id), from(1));
         }
-        assert!(!peers.says(ServerId(900), Vec::new(), known));
-        assert!(peers.says(A, Vec::new(), known), "a member finds its place");
-        peers.disconnect(ServerId(2));
-        assert!(peers.says(ServerId(900), Vec::new(), known));
+        assert!(!peers.announce(ServerId(900), Vec::new(), known));
+        assert!(peers.announce(A, Vec::new(), known), "a member always has room");
+        assert!(peers.ended(ServerId(2), 1));
+        assert!(peers.announce(ServerId(900), Vec::new(), known));
     }
 }

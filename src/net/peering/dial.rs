@@ -1,10 +1,7 @@
 //! Connects to a member that may have several names, each with several addresses.
 //!
-//! # Invariants
-//!
-//! * Names are resolved for each dial, so a member that has moved is found.
-//! * Each address is tried, and tried again, independently: a silent one never delays another. The first connection
-//!   is used and the other attempts are cancelled.
+//! Names are resolved for each dial, so a member that has moved is found. An [`AddressRace`] decides when each name is
+//! resolved and each address is tried. The first connection is used, and the other attempts are cancelled.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,11 +10,11 @@ use std::{fmt, io};
 
 use tokio::net::TcpStream;
 use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::limits::{ADDRESS_HEAD_START_MS, AFTER_REFUSAL_MS};
+use super::clock::Clock;
 use crate::net::sockets::resolve;
 use crate::peer::ElectionAddress;
+use crate::zab::dialling::{AddressRace, RaceStep};
 
 /// An established connection.
 #[derive(Debug)]
@@ -55,6 +52,12 @@ enum Failure {
     Connect(io::Error),
 }
 
+impl Failure {
+    fn is_refusal(&self) -> bool {
+        matches!(self, Failure::Connect(e) if e.kind() == io::ErrorKind::ConnectionRefused)
+    }
+}
+
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -88,31 +91,20 @@ enum Outcome {
     Failed(Failure),
 }
 
-/// One attempt at a target.
-struct Attempt {
-    target: Target,
-    /// The number of earlier attempts at the same target.
-    retries: usize,
-}
-
-impl Attempt {
-    async fn run(self, delay: Duration) -> (Attempt, Outcome) {
-        if !delay.is_zero() {
-            sleep(delay).await;
-        }
-        let ElectionAddress { host, port } = self.target.name.clone();
-        let outcome = match self.target.address {
-            Some(to) => match TcpStream::connect(to).await {
-                Ok(stream) => Outcome::Connected(Dialled { stream, host, to }),
-                Err(e) => Outcome::Failed(Failure::Connect(e)),
-            },
-            None => match lookup(host, port).await {
-                Ok(addresses) => Outcome::Resolved(addresses),
-                Err(e) => Outcome::Failed(Failure::Unresolved(e)),
-            },
-        };
-        (self, outcome)
-    }
+/// Resolves a name, or connects to an address.
+async fn attempt(target: Target) -> (Target, Outcome) {
+    let ElectionAddress { host, port } = target.name.clone();
+    let outcome = match target.address {
+        Some(to) => match TcpStream::connect(to).await {
+            Ok(stream) => Outcome::Connected(Dialled { stream, host, to }),
+            Err(e) => Outcome::Failed(Failure::Connect(e)),
+        },
+        None => match lookup(host, port).await {
+            Ok(addresses) => Outcome::Resolved(addresses),
+            Err(e) => Outcome::Failed(Failure::Unresolved(e)),
+        },
+    };
+    (target, outcome)
 }
 
 async fn lookup(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
@@ -133,43 +125,48 @@ pub async fn connect(
     limit: Duration,
     pauses: &[Duration],
 ) -> Result<Dialled, Unreachable> {
-    let mut deadline = Instant::now() + limit;
+    let clock = Clock::start();
+    let mut race = AddressRace::new(clock.now() + limit, pauses.to_vec());
     let mut attempts = JoinSet::new();
     let mut failures = BTreeMap::new();
     for name in names {
         let target = Target { name: name.clone(), address: None };
         failures.insert(target.clone(), Failure::ResolverSilent);
-        attempts.spawn(Attempt { target, retries: 0 }.run(Duration::ZERO));
+        // Only the addresses of one name have an order of preference, so all names start together.
+        race.add([target], clock.now());
     }
-    while let Ok(Some(Ok((attempt, outcome)))) = timeout_at(deadline, attempts.join_next()).await {
-        let Attempt { target, retries } = attempt;
+    loop {
+        let until = match race.poll(clock.now()) {
+            RaceStep::Try(target) => {
+                attempts.spawn(attempt(target));
+                continue;
+            }
+            RaceStep::Wait(until) => until,
+            RaceStep::GiveUp => return Err(Unreachable { failures }),
+        };
+        let (target, outcome) = tokio::select! {
+            // A connection that is ready when the time is up is still used.
+            biased;
+            Some(Ok(finished)) = attempts.join_next() => finished,
+            () = clock.sleep_until(Some(until)) => continue,
+        };
         match outcome {
             Outcome::Connected(dialled) => {
                 let _ = dialled.stream.set_nodelay(true);
                 return Ok(dialled);
             }
             Outcome::Resolved(addresses) => {
+                let at = |address: &SocketAddr| Target { name: target.name.clone(), address: Some(*address) };
                 failures.remove(&target);
-                for (position, address) in (0..).zip(addresses) {
-                    let target = Target { name: target.name.clone(), address: Some(address) };
-                    failures.insert(target.clone(), Failure::Silent);
-                    let delay = Duration::from_millis(position * ADDRESS_HEAD_START_MS);
-                    attempts.spawn(Attempt { target, retries: 0 }.run(delay));
-                }
+                failures.extend(addresses.iter().map(|address| (at(address), Failure::Silent)));
+                race.resolved(&target, addresses.iter().map(at), clock.now());
             }
             Outcome::Failed(failure) => {
-                let refused =
-                    matches!(&failure, Failure::Connect(e) if e.kind() == io::ErrorKind::ConnectionRefused);
-                failures.insert(target.clone(), failure);
-                if let Some(pause) = pauses.get(retries) {
-                    attempts.spawn(Attempt { target, retries: retries + 1 }.run(*pause));
-                } else if refused {
-                    deadline = deadline.min(Instant::now() + Duration::from_millis(AFTER_REFUSAL_MS));
-                }
+                race.failed(&target, failure.is_refusal(), clock.now());
+                failures.insert(target, failure);
             }
         }
     }
-    Err(Unreachable { failures })
 }
 
 #[cfg(test)]

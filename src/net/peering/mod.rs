@@ -7,6 +7,7 @@
 //! | [`handshake_limiter`] | bounds of connections that have not said who they are |
 //! | [`acceptor`] | a port: accepting, greeting, and the tasks behind |
 //! | [`dial`] | names to connections: resolved at each dial, each address of a member independently |
+//! | [`clock`] | the time for the state machines that decide when to dial |
 //! | [`listen`] | sockets that are bound, and opened when they are wanted |
 //! | [`runtime`] | the threads of a port for members |
 //! | [`complain`] | log lines about strangers, a few a second |
@@ -18,6 +19,7 @@
 
 pub mod acceptor;
 pub mod auth;
+pub mod clock;
 pub mod complain;
 pub mod conn;
 pub mod dial;

@@ -10,7 +10,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{debug, warn};
@@ -19,11 +18,11 @@ use super::accept::run_link;
 use super::types::LinkEvent;
 use super::{Port, Shared};
 use crate::auth::sasl::Refusal;
-use crate::limits::{LINK_DIAL_FIRST_MS, LINK_DIALS};
 use crate::net::peering::Conn;
 use crate::net::peering::dial::{Dialled, connect};
 use crate::peer::ElectionAddress;
 use crate::types::{LinkId, ServerId};
+use crate::zab::dialling::leader_pauses;
 
 /// Connects, and tells how it went.
 pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
@@ -43,14 +42,6 @@ pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
         }
     });
     shared.belongs(link, task);
-}
-
-/// The pauses after failed attempts: short ones first, then as configured.
-fn pauses(configured: Duration) -> impl Iterator<Item = Duration> {
-    let quick = (0..)
-        .map(|n| Duration::from_millis(LINK_DIAL_FIRST_MS << n))
-        .take_while(move |pause| *pause < configured);
-    quick.chain(std::iter::repeat_n(configured, LINK_DIALS.saturating_sub(1)))
 }
 
 /// A connection that may want a login, and whom it leads to.
@@ -79,7 +70,7 @@ async fn tries(shared: &Shared, to: ServerId, port: Port) -> Result<Connected, S
         return Err(format!("no configuration has {to}"));
     }
     let deadline = Instant::now() + shared.config.connect;
-    let pauses: Vec<Duration> = pauses(shared.config.retry).collect();
+    let pauses = leader_pauses(shared.config.retry);
     let mut handshake_pauses = pauses.iter();
     loop {
         // `connect` repeats failed attempts itself, for each address on its own. This loop repeats TLS handshakes.
@@ -117,16 +108,4 @@ fn addresses(shared: &Shared, of: ServerId, port: Port) -> Vec<ElectionAddress> 
         }
     }
     found
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_first_tries_follow_quickly() {
-        let millis = |ms| pauses(Duration::from_millis(ms)).map(|p| p.as_millis()).collect::<Vec<_>>();
-        assert_eq!(millis(100), [5, 10, 20, 40, 80, 100, 100, 100, 100]);
-        assert_eq!(millis(0), [0; 4]);
-    }
 }

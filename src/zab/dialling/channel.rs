@@ -1,0 +1,345 @@
+//! One member's side of its election connection to one peer.
+//!
+//! Two members share one connection, and the member with the larger id makes it, as in ZooKeeper's `QuorumCnxManager`.
+//! The member with the smaller id dials too, but only to ask for a call-back: it introduces itself and hangs up.
+//!
+//! A failed dial is repeated a few times, with a pause that doubles, for as long as a notification is waiting. After that
+//! the channel is idle until the election repeats its notification.
+//!
+//! # Invariants
+//!
+//! * A peer that makes contact never waits for a pause, or for an attempt that began while it was down. A peer with the
+//!   smaller id depends on the call-back, and would meanwhile hold its election without this member's vote.
+//! * Only the newest notification is sent. One that is replaced before it leaves is never sent.
+
+use crate::limits::ELECTION_REDIALS;
+use crate::peer::PeerState;
+use crate::types::{Instant, ServerId, mutant};
+use bytes::Bytes;
+use std::time::Duration;
+
+/// What the driver of a [`Channel`] does next.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DialStep {
+    /// Cancel any attempts in flight, start a new one, and poll again.
+    Connect,
+    /// Start a second attempt beside the one in flight, and poll again. The first outcome of either counts.
+    ConnectAlso,
+    /// Poll again after the next event, or at this time.
+    Wait(Option<Instant>),
+    /// Cancel any attempts in flight. There is nothing to do until [`Channel::is_dialling`] is true again.
+    Idle,
+}
+
+/// What becomes of a connection that the peer has made.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Incoming {
+    /// Use it, and report [`Channel::connected`].
+    Keep,
+    /// Close it, and also the connection in use: the peer would not ask if that one still worked.
+    CallBack,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Connection {
+    Down,
+    /// Nothing has been sent over it yet.
+    Fresh,
+    InUse,
+}
+
+/// The progress of a series of dials. `redials` counts the dials of the series that have failed before this one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Dial {
+    Idle,
+    /// A new series begins with the next poll.
+    Due,
+    /// Waiting for a TCP connection.
+    Connecting {
+        redials: u32,
+        request: Request,
+    },
+    /// TLS, introduction and SASL are in progress.
+    Greeting {
+        redials: u32,
+        request: Request,
+    },
+    Pausing {
+        redials: u32,
+        until: Instant,
+    },
+}
+
+/// Whether the peer has asked for a call-back since the current dial began.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Request {
+    None,
+    New,
+    /// A second attempt was started for it.
+    Attempted,
+}
+
+/// Decides when to dial a peer, and holds the messages that wait for the connection.
+///
+/// After every call that reports an event, the driver sends what [`Channel::next_frame`] returns, and calls
+/// [`Channel::poll`] if the channel [is dialling](Channel::is_dialling) or was so before.
+#[derive(Debug)]
+pub struct Channel {
+    has_larger_id: bool,
+    first_pause: Duration,
+    connection: Connection,
+    dial: Dial,
+    /// The notification that has not been sent yet, and the state that it announces.
+    unsent: Option<(Bytes, PeerState)>,
+    /// The last notification that was sent, if it was a vote.
+    last_vote: Option<Bytes>,
+    heartbeat: Option<Bytes>,
+}
+
+impl Channel {
+    /// `first_pause` follows the first failed dial of a series.
+    pub fn new(me: ServerId, peer: ServerId, first_pause: Duration) -> Channel {
+        Channel {
+            has_larger_id: me > peer,
+            first_pause,
+            connection: Connection::Down,
+            dial: Dial::Idle,
+            unsent: None,
+            last_vote: None,
+            heartbeat: None,
+        }
+    }
+
+    /// Whether a connection that this member has made is used. Otherwise it is closed after the greeting.
+    pub fn keeps_dialled(&self) -> bool {
+        self.has_larger_id
+    }
+
+    pub fn is_dialling(&self) -> bool {
+        self.dial != Dial::Idle
+    }
+
+    /// Queues an encoded notification that announces `state`. It does not shorten a pause.
+    pub fn post(&mut self, frame: Bytes, state: PeerState) {
+        self.unsent = Some((frame, state));
+        self.dial_if_needed();
+    }
+
+    /// Queues an encoded heartbeat, which replaces no notification.
+    pub fn post_heartbeat(&mut self, frame: Bytes) {
+        self.heartbeat = Some(frame);
+        // Each request for a call-back closes the connection in use. On a slow network, several requests a second would
+        // close every new connection before it carried anything.
+        if self.has_larger_id {
+            self.dial_if_needed();
+        }
+    }
+
+    fn dial_if_needed(&mut self) {
+        if self.connection == Connection::Down && self.dial == Dial::Idle {
+            self.dial = Dial::Due;
+        }
+    }
+
+    /// Takes the next message for the connection in use.
+    pub fn next_frame(&mut self) -> Option<Bytes> {
+        if self.connection == Connection::Down {
+            return None;
+        }
+        let is_fresh = std::mem::replace(&mut self.connection, Connection::InUse) == Connection::Fresh;
+        match self.unsent.take() {
+            Some((frame, state)) => {
+                // A vote may be lost with its connection, so it is repeated on the next one. The answer of a leader or
+                // a follower is not: it may be untrue by then, and the peer asks again.
+                self.last_vote = (state == PeerState::Looking).then(|| frame.clone());
+                Some(frame)
+            }
+            None => self.last_vote.clone().filter(|_| is_fresh).or_else(|| self.heartbeat.take()),
+        }
+    }
+
+    /// The peer has connected and introduced itself.
+    pub fn incoming(&mut self) -> Incoming {
+        if !self.has_larger_id {
+            return Incoming::Keep;
+        }
+        self.connection = Connection::Down;
+        match &mut self.dial {
+            Dial::Connecting { .. } | Dial::Pausing { .. } if mutant::on("call-back-waits") => {}
+            Dial::Connecting { request, .. } | Dial::Greeting { request, .. } => {
+                if *request == Request::None {
+                    *request = Request::New;
+                }
+            }
+            Dial::Idle | Dial::Due | Dial::Pausing { .. } => self.dial = Dial::Due,
+        }
+        Incoming::CallBack
+    }
+
+    /// A connection is in use from now on, in place of any earlier one.
+    pub fn connected(&mut self) {
+        self.connection = Connection::Fresh;
+        // A greeting is not cancelled, so its outcome is still to come.
+        if !matches!(self.dial, Dial::Greeting { .. }) {
+            self.dial = Dial::Idle;
+        }
+    }
+
+    /// The connection in use has ended. The next message dials again.
+    pub fn disconnected(&mut self) {
+        self.connection = Connection::Down;
+    }
+
+    /// An attempt has made a TCP connection. Returns true if the driver is to greet the peer over it and report the
+    /// outcome, and false if the connection is no longer needed.
+    pub fn reached(&mut self) -> bool {
+        let Dial::Connecting { redials, request } = self.dial else { return false };
+        self.dial = Dial::Greeting { redials, request };
+        true
+    }
+
+    /// The greeting has succeeded. If the connection is kept, [`Channel::connected`] is reported first.
+    pub fn greeted(&mut self) {
+        let Dial::Greeting { request, .. } = self.dial else { return };
+        // A request that arrived meanwhile may have closed the very connection that this dial made.
+        let is_awaited = request != Request::None && self.connection == Connection::Down;
+        self.dial = if is_awaited { Dial::Due } else { Dial::Idle };
+    }
+
+    /// An attempt or the greeting has failed. Returns true if the election is to be told that the peer is unreachable,
+    /// and false if the attempt was no longer needed.
+    pub fn failed(&mut self, now: Instant) -> bool {
+        let (Dial::Connecting { redials, request } | Dial::Greeting { redials, request }) = self.dial else {
+            return false;
+        };
+        self.dial = if self.connection != Connection::Down {
+            Dial::Idle
+        } else if request != Request::None {
+            Dial::Due
+        } else {
+            Dial::Pausing { redials, until: now + self.first_pause * (1 << redials) }
+        };
+        true
+    }
+
+    pub fn poll(&mut self, now: Instant) -> DialStep {
+        match self.dial {
+            Dial::Due => self.connect(0),
+            Dial::Connecting { redials, request: Request::New } => {
+                // If the peer's machine was off, the first attempt is waiting to retransmit its SYN. The second runs
+                // beside it and not instead of it, because on a slow network repeated requests would otherwise cancel
+                // every attempt.
+                self.dial = Dial::Connecting { redials, request: Request::Attempted };
+                DialStep::ConnectAlso
+            }
+            Dial::Connecting { .. } | Dial::Greeting { .. } => DialStep::Wait(None),
+            Dial::Pausing { until, .. } if now < until => DialStep::Wait(Some(until)),
+            Dial::Pausing { redials, .. } if redials < ELECTION_REDIALS && self.unsent.is_some() => {
+                self.connect(redials + 1)
+            }
+            Dial::Pausing { .. } | Dial::Idle => {
+                self.dial = Dial::Idle;
+                DialStep::Idle
+            }
+        }
+    }
+
+    fn connect(&mut self, redials: u32) -> DialStep {
+        self.dial = Dial::Connecting { redials, request: Request::None };
+        DialStep::Connect
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const START: Instant = Instant(0);
+
+    /// Member `me` has a vote for member 2, and has begun to dial.
+    fn dialling(me: i64) -> Channel {
+        let mut channel = Channel::new(ServerId(me), ServerId(2), Duration::from_millis(50));
+        channel.post(Bytes::from("vote"), PeerState::Looking);
+        assert_eq!(channel.poll(START), DialStep::Connect);
+        channel
+    }
+
+    #[test]
+    fn the_pause_doubles_until_the_series_ends() {
+        let mut channel = dialling(3);
+        let mut now = START;
+        for (pause, is_last) in [50, 100, 200, 400, 800, 1600].map(|ms| (ms, ms == 1600)) {
+            assert!(channel.failed(now));
+            let until = now + Duration::from_millis(pause);
+            assert_eq!(channel.poll(now), DialStep::Wait(Some(until)));
+            now = until;
+            assert_eq!(channel.poll(now), if is_last { DialStep::Idle } else { DialStep::Connect });
+        }
+        channel.post(Bytes::from("vote"), PeerState::Looking);
+        assert_eq!(channel.poll(now), DialStep::Connect);
+    }
+
+    #[test]
+    fn a_request_for_a_call_back_ends_the_pause() {
+        let mut channel = dialling(3);
+        channel.failed(START);
+        assert_eq!(channel.incoming(), Incoming::CallBack);
+        assert_eq!(channel.poll(START), DialStep::Connect);
+    }
+
+    #[test]
+    fn requests_during_an_attempt_start_one_more_attempt() {
+        let mut channel = dialling(3);
+        channel.incoming();
+        assert_eq!(channel.poll(START), DialStep::ConnectAlso);
+        channel.incoming();
+        assert_eq!(channel.poll(START), DialStep::Wait(None));
+        channel.failed(START);
+        assert_eq!(channel.poll(START), DialStep::Connect);
+    }
+
+    #[test]
+    fn a_request_that_closes_the_new_connection_is_answered() {
+        let mut channel = dialling(3);
+        assert!(channel.reached());
+        channel.connected();
+        channel.incoming();
+        channel.greeted();
+        assert_eq!(channel.poll(START), DialStep::Connect);
+    }
+
+    #[test]
+    fn a_connection_from_the_peer_cancels_the_attempt() {
+        let mut channel = dialling(1);
+        assert_eq!(channel.incoming(), Incoming::Keep);
+        channel.connected();
+        assert!(!channel.failed(START));
+        assert!(!channel.reached());
+        assert_eq!(channel.poll(START), DialStep::Idle);
+    }
+
+    #[test]
+    fn only_the_larger_id_dials_for_a_heartbeat() {
+        for me in [1, 3] {
+            let mut channel = Channel::new(ServerId(me), ServerId(2), Duration::ZERO);
+            channel.post_heartbeat(Bytes::from("heartbeat"));
+            assert_eq!(channel.is_dialling(), me == 3);
+        }
+    }
+
+    #[test]
+    fn the_newest_vote_is_sent_once_on_each_connection() {
+        let mut channel = dialling(1);
+        channel.post(Bytes::from("better vote"), PeerState::Looking);
+        assert_eq!(channel.next_frame(), None);
+        for _ in 0..2 {
+            channel.connected();
+            assert_eq!(channel.next_frame(), Some(Bytes::from("better vote")));
+            assert_eq!(channel.next_frame(), None);
+        }
+        channel.post(Bytes::from("role"), PeerState::Following);
+        assert_eq!(channel.next_frame(), Some(Bytes::from("role")));
+        channel.connected();
+        assert_eq!(channel.next_frame(), None, "the role may be over");
+    }
+}
