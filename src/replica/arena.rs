@@ -1,26 +1,21 @@
-//! Many short byte strings in few allocations.
+//! Allocates many short byte strings from a few large blocks.
 //!
-//! # Invariants
-//!
-//! * A string is never changed after it was handed out, whatever is made behind it.
-//! * A piece of memory lives as long as one of its strings: for strings that soon go.
+//! A block is freed with the last of its strings, so this suits only strings with a short life.
 
 use crate::limits::ARENA_BYTES;
 use bytes::{Bytes, BytesMut};
 
-/// Where strings are made, one behind the other.
 #[derive(Debug)]
 pub(super) struct Arena {
     room: BytesMut,
 }
 
 impl Arena {
-    /// Without memory.
     pub fn new() -> Arena {
         Arena { room: BytesMut::new() }
     }
 
-    /// A string of about `expected` bytes, as `write` makes it.
+    /// Returns the string that `write` appends. `expected` is an estimate of its length.
     pub fn make(&mut self, expected: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
         if expected > ARENA_BYTES / 4 {
             let mut own = BytesMut::with_capacity(expected);
@@ -28,7 +23,7 @@ impl Arena {
             return own.freeze();
         }
         if self.room.capacity() < expected {
-            // Not what is left and more behind it: that would be copied.
+            // Growing the current block would copy it.
             self.room = BytesMut::with_capacity(ARENA_BYTES);
         }
         write(&mut self.room);

@@ -1,4 +1,4 @@
-//! What goes into a node, and what became of a connection's frame.
+//! The inputs of a node, and the result of accepting a frame.
 
 use super::conn::Conn;
 use super::request::Request;
@@ -8,23 +8,15 @@ use crate::types::SessionId;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// What the I/O layer tells the node.
+/// An input from the I/O layer.
 #[derive(Debug)]
 pub enum Input {
     /// A connection's first frame.
-    Connect {
-        /// The connection.
-        conn: Arc<Conn>,
-        /// What it asks.
-        request: ConnectRequest,
-    },
+    Connect { conn: Arc<Conn>, request: ConnectRequest },
     /// A request that could not be answered where it came in.
     Request(Request),
     /// The connection's socket is closed: nothing more will come from it.
-    Gone {
-        /// The connection.
-        conn: Arc<Conn>,
-    },
+    Gone { conn: Arc<Conn> },
     /// End a session, as an operator asks.
     CloseSession(SessionId),
 }
@@ -38,14 +30,13 @@ pub struct Recovered {
     pub sessions: HashMap<i64, i32>,
 }
 
-/// How the storage is.
+/// The condition of the disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StorageState {
-    /// All is well.
     Good,
-    /// Room is short: nothing may grow, deletes and closes go on.
+    /// Space is short. Writes that add data are refused, while deletes and closes continue.
     Full,
-    /// A write or a sync failed: nothing can be promised any more.
+    /// A write or a sync has failed, so nothing can be made durable any more.
     Failed,
 }
 
@@ -54,15 +45,14 @@ pub enum StorageState {
 pub enum Accepted {
     /// It is answered; the reply is in the connection's queue.
     Answered,
-    /// It must go to the core, behind everything that went there before.
+    /// It must go to the core, after all earlier inputs of its connection.
     ToCore(Input),
-    /// A SASL token for the exchange of this connection. What it leads to is told by
-    /// [`finish_sasl`](super::finish_sasl), or where no login is configured by
-    /// [`without_sasl`](super::without_sasl); nothing may be read before.
+    /// A SASL token. The connection must not be read until [`finish_sasl`](super::finish_sasl) is called with the result,
+    /// or [`without_sasl`](super::without_sasl) if SASL is not configured.
     Sasl {
         /// Xid of the request, for the reply.
         xid: i32,
-        /// The token; a null buffer is none.
+        /// `None` for a null buffer.
         token: Option<Vec<u8>>,
     },
     /// The connection must be closed without a reply, for this reason.

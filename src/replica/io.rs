@@ -1,9 +1,8 @@
-//! What a member asks of the disk, and what it is answered.
+//! The operations that a member hands to the disk thread, and their results.
 //!
 //! # Invariants
 //!
-//! * Operations are one queue: they are carried out, and answered, in the order in which they were
-//!   made. Only appends that follow each other are answered together.
+//! * Operations are carried out and answered in the order in which they were made. Consecutive appends share one answer.
 //! * An operation that failed is answered by [`DiskDone::Failed`], once, and nothing after it is carried out.
 
 use super::digest_state::Divergence;
@@ -16,11 +15,11 @@ use std::path::PathBuf;
 /// An operation of the disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskOp {
-    /// Log a transaction behind all that was handed over before.
+    /// Log a transaction after all earlier ones.
     Append(Proposal),
-    /// Promise to take part in this epoch (`acceptedEpoch`).
+    /// Record that the member accepts no leader of an earlier epoch (`acceptedEpoch`).
     Accepted(u32),
-    /// Adopt the history of this epoch (`currentEpoch`): everything handed over before belongs to it.
+    /// Adopt the history of this epoch (`currentEpoch`): all earlier appends belong to it.
     Current(u32),
     /// Copy the history aside, because a leader of this generation is about to cut or replace it.
     Preserve(Generation),
@@ -30,23 +29,20 @@ pub enum DiskOp {
     KeepTail(Vec<Proposal>),
     /// The log is committed up to here. This is recorded later, without a sync, and is not answered.
     Committed(Zxid),
-    /// Take back every transaction behind this zxid, and read the database anew.
+    /// Remove every transaction after this zxid, and load the database again.
     Truncate(Zxid),
-    /// Put the snapshot that this link brought in place of everything there is.
-    Install {
-        /// The link that it came by.
-        link: LinkId,
-    },
-    /// What does the log hold around the zxid that a learner ends with?
+    /// Replace all data with the snapshot that was received on this link.
+    Install { link: LinkId },
+    /// Look up a learner's last zxid in the log.
     Find {
         /// The learner's link.
         link: LinkId,
         zxid: Zxid,
     },
-    /// Keep the evidence of a difference beside the data. An operation that cannot be carried out is no failure.
+    /// Save the evidence of a divergence beside the data. Failing to do so is no failure of the disk.
     Keep(Box<Divergence>),
-    /// Where does history end? Appends that still wait for room are given up, and every operation behind
-    /// them up to here: the end of a role asks so.
+    /// Report where the log ends, after a role has ended. Appends that still wait for disk space are given up, together
+    /// with the operations between them and this one.
     Settle,
 }
 
@@ -57,7 +53,7 @@ pub enum DiskDone {
     Logged {
         /// Proof for everything up to here, if anything new became durable.
         durable: Option<Durable<Zxid>>,
-        /// How the storage is now. While it is full, appends and all operations behind them wait.
+        /// While the disk is full, appends and all later operations wait.
         state: StorageState,
         /// A snapshot is due; the log was rolled for it.
         snapshot_due: bool,
@@ -72,12 +68,12 @@ pub enum DiskDone {
     Current(Durable<u32>),
     /// To [`DiskOp::Truncate`] and [`DiskOp::Install`].
     Reloaded {
-        /// Where history ends now: after a truncation the last transaction at or before the one
-        /// asked for, which is less where the log held another branch.
+        /// The new end of the log. After a truncation this is before the requested zxid if the log did not have that
+        /// transaction.
         last: Durable<Zxid>,
         /// The database at that point.
         recovered: Box<Recovered>,
-        /// The last transactions of the log, oldest first; empty behind an installed snapshot.
+        /// The last transactions of the log, oldest first; empty after an installed snapshot.
         window: Vec<Proposal>,
     },
     /// To [`DiskOp::Truncate`], when the history up to there cannot be rebuilt from what the disk
@@ -87,7 +83,6 @@ pub enum DiskDone {
     Found {
         /// The learner's link.
         link: LinkId,
-        /// What was found.
         view: LogView,
     },
     /// To [`DiskOp::Keep`]: where the evidence is, or why it could not be kept.
@@ -98,9 +93,9 @@ pub enum DiskDone {
     TailKept(Result<PathBuf, String>),
     /// To [`DiskOp::Settle`].
     Settled {
-        /// The end of the log: nothing is under way behind it.
+        /// The end of the log. No write is in flight.
         last: Durable<Zxid>,
     },
-    /// A write, a sync or a reload failed: the disk promises nothing any more.
+    /// A write, a sync or a reload failed: nothing can be made durable any more.
     Failed(String),
 }

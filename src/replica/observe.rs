@@ -1,9 +1,9 @@
-//! What the node tells about itself: the raw material of metrics and audit.
+//! The events that the node reports, from which the metrics, the log and the audit trail are made.
 //!
 //! # Invariants
 //!
 //! * Observing never changes a decision, and costs one virtual call.
-//! * Paths and identities are told to the observer, secrets are not in them.
+//! * Events contain paths and identities, but no secrets.
 
 use super::conn::Conn;
 use crate::auth::sasl::Refusal;
@@ -14,7 +14,7 @@ use crate::types::decision::Decision;
 use crate::types::stages::StageTimes;
 use crate::types::{ServerId, ServerRole, SessionId, Zxid};
 
-/// Something happened. Numbers are bytes unless said otherwise.
+/// An event for [`Observe::note`].
 #[derive(Debug)]
 pub enum Event<'a> {
     /// A request was answered.
@@ -32,7 +32,7 @@ pub enum Event<'a> {
         /// Size of the reply's frame.
         bytes: usize,
     },
-    /// An ACL, or a rule about who may ask, said no.
+    /// An ACL, or the requirement to authenticate, refused a request.
     Denied {
         /// On this connection.
         conn: &'a Conn,
@@ -54,21 +54,21 @@ pub enum Event<'a> {
         /// Why it was refused.
         refused: Option<&'a Refusal>,
     },
-    /// Watchers were told of a change.
+    /// Watchers were notified of a change.
     Fired {
         /// What.
         kind: EventKind,
-        /// Connections that were told.
+        /// Connections that were notified.
         told: usize,
-        /// Connections that may not read the znode and were not told.
+        /// Connections that may not read the znode and were not notified.
         withheld: usize,
         /// Bytes of all notifications.
         bytes: usize,
     },
-    /// A transaction was admitted; depth of the queue of transactions under way.
+    /// A transaction was admitted.
     Admitted {
         zxid: Zxid,
-        /// How many are under way now.
+        /// The number of transactions in flight.
         under_way: usize,
         /// Changes of single znodes that admission has to remember for it.
         changes: usize,
@@ -83,43 +83,43 @@ pub enum Event<'a> {
         /// How old its transaction is, ms.
         age_ms: i64,
     },
-    /// A member has acknowledged a proposal; one of many is told (`leader.ackLoggingFrequency`).
+    /// A member has acknowledged a proposal. Only a sample is reported (`leader.ackLoggingFrequency`).
     Acknowledged {
         /// Who; the leader itself among them.
         server: ServerId,
         /// How old its transaction is, ms.
         age_ms: i64,
     },
-    /// A znode was made, changed or deleted. Neighbours in a multi that are alike are told at once.
+    /// A znode was created, changed or deleted. Consecutive similar parts of a multi are reported together.
     Written {
         path: &'a str,
         /// Its data now, bytes; 0 for a deleted one.
         bytes: usize,
-        /// So many znodes: below the same top-level one, with paths and data as long.
+        /// The number of znodes. They have the same top-level ancestor, path length and data length.
         times: usize,
     },
-    /// A transaction was applied, and whoever waits for it was answered. Neighbours that are alike are
-    /// told at once, when their round ends at the latest.
+    /// A transaction was applied, and its client was answered. Consecutive transactions with equal figures are
+    /// reported together, at the latest when their round ends.
     Applied {
-        /// What is told of each of them.
+        /// The figures of each.
         applied: &'a Applied,
-        /// So many transactions.
+        /// The number of transactions.
         times: usize,
     },
-    /// Some work begins, whose end follows on the same thread: who observes has the clock.
+    /// Work begins, and [`Event::Ends`] follows on the same thread. The observer times it, since the node has no clock.
     Begins(Work),
     Ends(Work),
-    /// Everything that was committed has been applied. Behind the end of [`Work::Round`].
+    /// Everything that was committed has been applied. Follows the end of [`Work::Round`].
     Round(Round),
-    /// A leader without a quorum gives up, for a member that voted for it looks again.
+    /// A leader without a quorum gives up, because a member that voted for it has started a new election.
     LeftByVoter,
-    /// The stream that brings a learner up begins or ends.
+    /// The synchronization of a learner begins or ends.
     Sync {
-        /// Is a snapshot part of it?
+        /// Whether it includes a snapshot.
         snapshot: bool,
-        /// How many of its kind are under way now.
+        /// How many of this kind are in progress now.
         in_flight: usize,
-        /// Does it begin?
+        /// False when it ends.
         begins: bool,
     },
     /// A session was opened, renewed, refused, closed or expired.
@@ -161,9 +161,9 @@ pub enum Event<'a> {
 pub struct Applied {
     /// What this server is.
     pub role: ServerRole,
-    /// Does a client of this server wait for it?
+    /// Whether a client of this server waits for it.
     pub own: bool,
-    /// Does it change the configuration of the ensemble?
+    /// Whether it changes the configuration of the ensemble.
     pub reconfigures: bool,
     /// How old it is, ms by the wall clocks of two servers.
     pub age_ms: i64,
@@ -182,14 +182,14 @@ pub struct SessionQueue {
     pub requests: usize,
     /// Sessions that have one.
     pub sessions: usize,
-    /// Reads that the commit let go.
+    /// Reads that were answered because of the commit.
     pub reads_after: usize,
 }
 
-/// Work that is worth a clock.
+/// Work whose duration is measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Work {
-    /// Applying everything that is committed, and answering whoever waits.
+    /// Applying everything that is committed, and answering the clients that wait.
     Round,
     /// Making the transaction that closes a session.
     CloseSession,
@@ -206,7 +206,7 @@ pub struct Round {
     pub role: ServerRole,
     /// Transactions that waited for their commit.
     pub waiting_writes: usize,
-    /// Reads and syncs that waited behind them.
+    /// Reads and syncs that waited for them.
     pub waiting_reads: usize,
     /// Transactions applied.
     pub writes: usize,
@@ -216,7 +216,7 @@ pub struct Round {
     pub drained: usize,
 }
 
-/// Life of a session.
+/// What happened to a session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SessionEvent {
     /// A new one is committed.
@@ -231,13 +231,12 @@ pub enum SessionEvent {
     Expired,
 }
 
-/// Who wants to know.
+/// Receives the node's events.
 pub trait Observe: Send + Sync {
     /// Takes note. Called on the threads that serve requests: must be quick and must not block.
     fn note(&self, event: &Event<'_>);
 
-    /// Does anybody want [`Observe::decided`]? Asked once, at start: without, nothing is
-    /// collected for it.
+    /// Whether [`Observe::decided`] is to be called. Asked once, at the start, so that it costs nothing otherwise.
     fn audits(&self) -> bool {
         false
     }
@@ -246,12 +245,12 @@ pub trait Observe: Send + Sync {
     /// among the bytes that may leave. The wall time and the names of users are not in it yet.
     fn decided(&self, _conn: Option<&Conn>, _decision: &Decision<'_>) {}
 
-    /// Takes a tree or a table of sessions that nobody uses any more. To free a large one takes seconds: not on the
-    /// calling thread, which is the core's.
+    /// Takes a tree or a table of sessions that is no longer used. Freeing a large one takes seconds, so it must not
+    /// happen on the calling thread, which is the core's.
     fn discard(&self, _entries: usize, _table: Box<dyn Send>) {}
 }
 
-/// Nobody.
+/// An observer that ignores every event.
 #[derive(Debug)]
 pub struct Silent;
 

@@ -1,22 +1,25 @@
-//! What connection tasks and the core look at together.
+//! The state that connection tasks and the core share.
 //!
 //! # Invariants
 //!
-//! * Lock order: store, connections, a connection's queue, watches; sessions stand alone.
-//! * The store is written by the core alone.
+//! * Locks are taken in this order: the store, the table of connections, a connection's queue, the watches. The session
+//!   tracker may be locked while the store is held, and no other lock is taken while it is.
+//! * Only the core changes the replicated state. Another thread locks the store for writing only to begin or end a
+//!   snapshot.
 
 use super::config::ReplicaConfig;
 use super::conn::Conn;
 use super::observe::{Event, Observe};
 use super::store::Store;
-use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES};
+use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
 use crate::proto::OpCode;
 use crate::session::Tracker;
 use crate::types::decision::Decision;
 use crate::types::{ConnId, mutant};
-use crate::watch::Watches;
+use crate::watch::{Listed, Listing, WatchSummary, Watches};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::HashMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -26,17 +29,17 @@ pub struct Shared {
     store: RwLock<Store>,
     pub(super) conns: Mutex<HashMap<ConnId, Arc<Conn>>>,
     pub(super) watches: Mutex<Watches>,
-    /// The store shows a transaction whose watchers are not all told yet. Set while the store is held for writing.
+    /// Whether the store shows a transaction whose watchers have not all been notified. Set under the store's write lock.
     pub(super) delivering: AtomicBool,
-    /// A listing of watches by connection is under way. Locked before the watches.
-    pub(super) listing: Mutex<()>,
+    /// Allows one listing of watches by connection at a time. Locked before the watches.
+    listing: Mutex<()>,
     pub(super) sessions: Mutex<Tracker>,
-    /// Requests that the core has and has not answered (`outstanding_requests`).
+    /// The number of requests that the core has not answered yet (`outstanding_requests`).
     outstanding: AtomicUsize,
-    /// Bytes of the large ones among them.
+    /// The total size of the large ones among them.
     outstanding_bytes: AtomicUsize,
     pub(super) observer: Arc<dyn Observe>,
-    /// Somebody wants decisions.
+    /// Whether the observer audits.
     audited: bool,
 }
 
@@ -75,7 +78,7 @@ impl Shared {
         &self.config
     }
 
-    /// The state, for as long as the guard lives: keep it short, applying waits for it. It may show the first parts of a
+    /// Locks the state for reading. Applying waits for the guard, so keep it short. The state may show the first parts of a
     /// long multi.
     pub fn store(&self) -> RwLockReadGuard<'_, Store> {
         self.store.read()
@@ -101,7 +104,7 @@ impl Shared {
         (!self.delivering.load(Ordering::Acquire)).then_some(store)
     }
 
-    /// The state for a change that is no transaction (beginning and ending a snapshot).
+    /// Locks the state for writing.
     pub fn store_mut(&self) -> RwLockWriteGuard<'_, Store> {
         self.store.write()
     }
@@ -116,7 +119,7 @@ impl Shared {
         look(&self.sessions.lock())
     }
 
-    /// Connections with a connect request behind them.
+    /// The connections that have sent a connect request.
     pub fn connections(&self) -> Vec<Arc<Conn>> {
         self.conns.lock().values().cloned().collect()
     }
@@ -126,17 +129,17 @@ impl Shared {
         self.store().tree.take_visited() + self.watches.lock().take_swept()
     }
 
-    /// Requests under way in the core.
+    /// The number of requests that the core has not answered yet.
     pub fn outstanding(&self) -> usize {
         self.outstanding.load(Ordering::Relaxed)
     }
 
-    /// Is so much under way that a connection with a part in it is not read?
+    /// Whether so much is in flight that connections with requests of their own in flight are not read.
     pub fn is_full(&self, limit: usize) -> bool {
         self.outstanding() > limit || self.outstanding_bytes.load(Ordering::Relaxed) > OUTSTANDING_BYTES
     }
 
-    /// A request of a connection is under way to the core.
+    /// Counts a request that is going to the core.
     pub(super) fn begin_flight(&self, conn: &Conn, bytes: usize) {
         conn.begin_flight();
         self.outstanding.fetch_add(1, Ordering::Relaxed);
@@ -146,7 +149,8 @@ impl Shared {
         }
     }
 
-    /// It is answered. The caller takes it off `outstanding`, many at once.
+    /// Counts a request as ended. The caller also has to call [`Shared::subtract_outstanding`], which it can do for many
+    /// requests at once.
     pub(super) fn end_flight(&self, conn: &Conn) {
         match conn.end_flight() {
             0 => {}
@@ -166,12 +170,47 @@ impl Shared {
         self.observer.discard(entries, Box::new(table));
     }
 
-    /// Does anybody want [`Shared::decided`]?
+    /// Whether the observer wants [`Shared::decided`].
     pub(super) fn audited(&self) -> bool {
         self.audited
     }
 
     pub(super) fn decided(&self, conn: Option<&Conn>, decision: &Decision<'_>) {
         self.observer.decided(conn, decision);
+    }
+}
+
+impl Shared {
+    /// The sizes of the table of data watches. The watches of closed connections are removed first, in batches.
+    pub fn watch_summary(&self) -> WatchSummary {
+        loop {
+            let mut watches = self.watches.lock();
+            if !watches.sweep(WATCHES_SWEPT_AT_ONCE) {
+                return watches.summary();
+            }
+        }
+    }
+
+    /// Calls `visit` for the data watches, grouped by path, until it breaks. The table is locked for one batch at a time,
+    /// and never while `visit` runs.
+    pub fn watches_by_path(&self, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
+        self.list_watches(Listing::by_path(), visit);
+    }
+
+    /// Like [`Shared::watches_by_path`], grouped by connection.
+    pub fn watches_by_connection(&self, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
+        let _one_at_a_time = self.listing.lock();
+        self.list_watches(Listing::by_connection(), visit);
+    }
+
+    fn list_watches(&self, mut listing: Listing, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
+        let mut portion = Vec::new();
+        let mut more = true;
+        while more {
+            more = self.watches.lock().list(&mut listing, WATCHES_LISTED_AT_ONCE, &mut portion);
+            if portion.drain(..).any(|entry| visit(entry).is_break()) {
+                return;
+            }
+        }
     }
 }

@@ -1,15 +1,15 @@
-//! A point-in-time view of the replicated state, taken beside traffic.
+//! A point-in-time view of the replicated state, which is read while transactions continue to be applied.
 //!
 //! # Invariants
 //!
-//! * What comes out is the state at [`SnapshotTask::zxid`], whatever is applied meanwhile.
-//! * Every task that begins is ended, else the tree keeps old versions for ever.
+//! * The output is the state at [`SnapshotTask::zxid`], whatever is applied meanwhile.
+//! * Every task must be ended, or the tree keeps old versions of znodes for ever.
 
 use super::shared::Shared;
 use crate::tree::SnapshotCursor;
 use crate::types::{Zxid, mutant};
 
-/// A snapshot under way.
+/// A snapshot in progress.
 #[derive(Debug)]
 #[must_use = "a snapshot that begins must be ended"]
 pub struct SnapshotTask {
@@ -28,12 +28,12 @@ impl SnapshotTask {
         self.cursor.digest()
     }
 
-    /// Appends sessions and ACLs: what stands before the znodes.
+    /// Appends the sessions and the ACLs, which precede the znodes in the file.
     pub fn encode_head(&self, out: &mut Vec<u8>) {
         self.cursor.encode_head(&self.sessions, out);
     }
 
-    /// Was the last znode written? False as well when the state was replaced meanwhile.
+    /// Whether the last znode has been written. False if the database was replaced meanwhile.
     pub fn is_complete(&self) -> bool {
         self.cursor.is_complete()
     }
@@ -45,8 +45,8 @@ impl SnapshotTask {
 }
 
 impl Shared {
-    /// Fixes the point in time. Costs a copy of the session table, not of the tree. `None` between the portions of a
-    /// multi: it is to be tried again.
+    /// Begins a snapshot, which copies the session table but not the tree. Returns `None` while a long transaction is
+    /// partly applied; the caller should try again.
     pub fn begin_snapshot(&self) -> Option<SnapshotTask> {
         let mut store = self.store_mut();
         if !store.tree.is_whole() {
@@ -54,7 +54,7 @@ impl Shared {
         }
         let mut sessions: Vec<(i64, i32)> = store.sessions.iter().map(|(id, t)| (*id, *t)).collect();
         let cursor = store.tree.begin_snapshot();
-        // Applying waits for no more than the copy.
+        // Sorting does not need the lock.
         drop(store);
         sessions.sort_unstable();
         if mutant::on("snapshot-without-sessions") {
@@ -69,9 +69,9 @@ impl Shared {
         self.store().tree.snapshot_chunk(&mut task.cursor, budget, out)
     }
 
-    /// Lets go of the point in time.
+    /// Ends a snapshot and frees the old versions of znodes that it needed.
     pub fn end_snapshot(&self, task: SnapshotTask) {
-        // Dropped at the end of the function: the lock is gone by then.
+        // The leftovers are freed at the end of the function, after the lock is released.
         let _leftovers = self.store_mut().tree.end_snapshot(task.cursor);
     }
 }

@@ -1,20 +1,21 @@
-//! The state that admission sees: the tree, plus everything that is admitted and not yet applied
+//! The state that admission sees: the tree, overlaid with the changes that are admitted but not yet applied
 //! (`ZooKeeperServer.outstandingChanges`).
+//!
+//! Each path with a change has a numbered entry. Entries and their strings are reused, so a path that is written again
+//! and again causes no allocation.
 //!
 //! # Invariants
 //!
-//! * A record is the node's state after the last admitted transaction that touched it; it
-//!   goes when that transaction is applied, or some steps later: until then it says what the tree says.
-//! * [`OutstandingChanges::digest`] is the tree's digest after everything admitted.
-//! * A failed multi leaves no trace: its changes are undone in reverse order. No record goes while a multi is open,
-//!   because undoing would bring it back for good, nor while a close is open ([`OutstandingChanges::pin`]).
-//! * A place has a number as long as its path has a change, and `order` names only such places:
-//!   nothing is allocated for a path that comes again and again.
-//! * A [`ChangeSlot`] is good until the next change of its own path, whatever happens to others.
-//! * `owned` names exactly the places whose change is a node with an owner, so that the end of a session
-//!   costs what the session has, however much is under way.
-//! * Ephemerals of the tree without a change of their own need none to go with their session: `ended` names it until
-//!   its end is applied, and until then they are not there.
+//! * A change holds the znode's state after the last admitted transaction that touched it. It is removed when that
+//!   transaction is applied or some steps later, and until then it agrees with the tree.
+//! * [`OutstandingChanges::digest`] is the digest that the tree will have when everything admitted is applied.
+//! * A failed multi leaves no trace, because its changes are undone in reverse order. No change is removed while a multi
+//!   is open, since undoing would bring it back for good, nor while a close is open ([`OutstandingChanges::pin`]).
+//! * A [`ChangeSlot`] stays valid until the next change of its own path.
+//! * `owned` lists exactly the entries whose znode has an owner, so the cost of closing a session depends only on that
+//!   session, however much else is in flight.
+//! * When a session closes, its ephemerals without a change get none. Instead `ended` lists the session until the close is
+//!   applied, which hides them.
 
 use crate::error::Code;
 use crate::limits::{CHANGES_AT_ONCE, CHANGES_KEPT};
@@ -49,7 +50,7 @@ impl NodeState {
         self
     }
 
-    /// Takes over what a setData changes; what was there before.
+    /// Applies a `setData`, and returns the previous values.
     fn swap_data(&mut self, new: NewData) -> NewData {
         let stat = &mut self.stat;
         let zxid = Zxid(std::mem::replace(&mut stat.mzxid, new.zxid.0));
@@ -74,8 +75,7 @@ pub struct NewData {
     pub len: i64,
 }
 
-/// Where a path stands among the changes: looked up once, for what is read there and for the
-/// change that follows.
+/// The result of looking up a path, used both to read its state and to record its next change.
 #[derive(Clone, Copy, Debug)]
 pub struct ChangeSlot {
     hash: u64,
@@ -89,9 +89,9 @@ struct Change {
     state: Option<NodeState>,
 }
 
-/// The place of a path that has a change, or had one: its text is kept for the next.
+/// The entry of a path. When its change is removed, the string is kept for the next path.
 #[derive(Debug, Default)]
-struct Place {
+struct Entry {
     path: String,
     hash: u64,
     change: Option<Change>,
@@ -100,19 +100,19 @@ struct Place {
 /// Admitted and not yet applied changes.
 #[derive(Debug, Default)]
 pub struct OutstandingChanges {
-    places: Vec<Place>,
-    /// Numbers of places with a change, by path.
+    entries: Vec<Entry>,
+    /// The numbers of the entries that have a change, by path.
     by_path: HashTable<u32>,
-    /// Numbers of places without one.
+    /// The numbers of the entries that have none.
     free: Vec<u32>,
     order: VecDeque<(Zxid, u32)>,
     /// Entries at the front of `order` whose transactions are applied.
     needless: usize,
     /// No record may be removed, because a multi or a close is being admitted.
     pinned: bool,
-    /// Owner fields other than 0 of the changes, and the numbers of their places.
+    /// The owner and the entry's number for each change whose znode has an owner.
     owned: BTreeSet<(i64, u32)>,
-    /// Sessions whose end is under way.
+    /// Sessions whose close is admitted but not applied.
     ended: BTreeSet<i64>,
     /// The same in order, each with the number of ephemerals that go without a change of their own.
     ends: VecDeque<(Zxid, i64, usize)>,
@@ -123,7 +123,7 @@ pub struct OutstandingChanges {
     digesting: bool,
     /// Changes since they were counted last.
     recorded: usize,
-    /// The list of a multi that is over, for the next one.
+    /// The undo list of the last multi, kept for its capacity.
     spare: Vec<Undo>,
 }
 
@@ -134,12 +134,12 @@ impl Change {
     }
 }
 
-/// What a place held before a part of a multi.
+/// What an entry held before a part of a multi changed it.
 #[derive(Debug)]
 enum Undo {
     /// This change, or none.
     Whole(u32, Option<Change>),
-    /// The same change with other data: of this zxid, and as this says.
+    /// The zxid and the data fields of a change that was updated in place.
     Data(u32, Zxid, NewData),
 }
 
@@ -152,7 +152,7 @@ pub struct Mark {
 }
 
 impl OutstandingChanges {
-    /// Starts from a tree without anything under way.
+    /// Starts from a tree with no transaction in flight.
     pub fn new(tree: &Tree, digesting: bool) -> OutstandingChanges {
         let hash = FixedState::with_seed(tree.config().hash_seed);
         OutstandingChanges { hash, digest: tree.digest(), digesting, ..Default::default() }
@@ -167,7 +167,7 @@ impl OutstandingChanges {
     pub fn spot(&self, path: &str) -> ChangeSlot {
         let path = key(path);
         let hash = self.hash.hash_one(path);
-        let is = |number: &u32| self.places.get(*number as usize).is_some_and(|p| p.path == path);
+        let is = |number: &u32| self.entries.get(*number as usize).is_some_and(|p| p.path == path);
         let number = if self.order.is_empty() { None } else { self.by_path.find(hash, is).copied() };
         ChangeSlot { hash, number }
     }
@@ -197,7 +197,7 @@ impl OutstandingChanges {
         }
     }
 
-    /// Does the node exist after everything admitted?
+    /// Whether the znode exists after everything admitted.
     pub fn exists(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> bool {
         match self.change(spot) {
             Some(change) => change.state.is_some(),
@@ -205,7 +205,7 @@ impl OutstandingChanges {
         }
     }
 
-    /// The tree's node of a path without a change, if it does not go with its session.
+    /// The znode in the tree, unless an outstanding close deletes it.
     fn in_tree<'t>(&self, tree: &'t Tree, path: &str) -> Option<NodeView<'t>> {
         let goes = |node: &NodeView<'_>| {
             !self.ended.is_empty()
@@ -215,10 +215,10 @@ impl OutstandingChanges {
     }
 
     fn change(&self, spot: ChangeSlot) -> Option<&Change> {
-        self.places.get(spot.number? as usize)?.change.as_ref()
+        self.entries.get(spot.number? as usize)?.change.as_ref()
     }
 
-    /// The digest of a node is another one from now on; 0 is that of no node.
+    /// Replaces a znode's share of the digest. A znode that does not exist has the digest 0.
     fn count_digest(&mut self, path: &str, old: u32, new: u32) {
         if self.digesting && !digest::excluded(path) {
             self.digest = self.digest.wrapping_sub(i64::from(old)).wrapping_add(i64::from(new));
@@ -238,7 +238,7 @@ impl OutstandingChanges {
     ) {
         let path = key(path);
         self.count_digest(path, old, new.as_ref().map_or(0, |node| node.digest));
-        let number = spot.number.unwrap_or_else(|| self.take_place(spot.hash, path));
+        let number = spot.number.unwrap_or_else(|| self.allocate_entry(spot.hash, path));
         let before = self.set_change(number, Some(Change { zxid, state: new }));
         if let Some(mark) = mark {
             mark.undo.push(Undo::Whole(number, before));
@@ -247,11 +247,11 @@ impl OutstandingChanges {
         self.recorded += 1;
     }
 
-    /// Puts a change, or none, in a place; what was there before.
+    /// Replaces the change of an entry, and returns the previous one.
     fn set_change(&mut self, number: u32, change: Option<Change>) -> Option<Change> {
-        let place = self.places.get_mut(number as usize)?;
+        let entry = self.entries.get_mut(number as usize)?;
         let owner = change.as_ref().map_or(0, Change::owner);
-        let before = std::mem::replace(&mut place.change, change);
+        let before = std::mem::replace(&mut entry.change, change);
         let owner_before = before.as_ref().map_or(0, Change::owner);
         if owner != owner_before {
             if owner_before != 0 {
@@ -264,8 +264,8 @@ impl OutstandingChanges {
         before
     }
 
-    /// Records new data of a node that [`OutstandingChanges::get`] gave: `owned` is what it gave, if that is no
-    /// change of its own yet.
+    /// Records a `setData`. `owned` is the znode if [`OutstandingChanges::get`] took it from the tree; otherwise the existing
+    /// change is updated in place.
     pub fn put_data(
         &mut self,
         path: &str,
@@ -280,7 +280,7 @@ impl OutstandingChanges {
             return self.put(new.zxid, path, spot, old, Some(node), mark);
         }
         let Some(number) = spot.number else { return };
-        let Some(change) = self.places.get_mut(number as usize).and_then(|p| p.change.as_mut()) else {
+        let Some(change) = self.entries.get_mut(number as usize).and_then(|p| p.change.as_mut()) else {
             return;
         };
         let Some(node) = change.state.as_mut() else { return };
@@ -294,29 +294,29 @@ impl OutstandingChanges {
         self.recorded += 1;
     }
 
-    /// A place for a path that has none.
-    fn take_place(&mut self, hash: u64, path: &str) -> u32 {
+    /// Allocates an entry for a path that has none.
+    fn allocate_entry(&mut self, hash: u64, path: &str) -> u32 {
         let number = self.free.pop().unwrap_or_else(|| {
-            self.places.push(Place::default());
-            self.places.len() as u32 - 1
+            self.entries.push(Entry::default());
+            self.entries.len() as u32 - 1
         });
-        if let Some(place) = self.places.get_mut(number as usize) {
-            place.path.clear();
-            place.path.push_str(path);
-            place.hash = hash;
+        if let Some(entry) = self.entries.get_mut(number as usize) {
+            entry.path.clear();
+            entry.path.push_str(path);
+            entry.hash = hash;
         }
-        let places = &self.places;
-        let rehash = |number: &u32| places.get(*number as usize).map_or(0, |p| p.hash);
+        let entries = &self.entries;
+        let rehash = |number: &u32| entries.get(*number as usize).map_or(0, |p| p.hash);
         self.by_path.insert_unique(hash, number, rehash);
         number
     }
 
-    /// A path has no change any more.
-    fn leave_place(&mut self, number: u32) {
+    /// Frees an entry.
+    fn free_entry(&mut self, number: u32) {
         self.set_change(number, None);
-        let Some(place) = self.places.get(number as usize) else { return };
-        if let Ok(entry) = self.by_path.find_entry(place.hash, |other| *other == number) {
-            entry.remove();
+        let Some(entry) = self.entries.get(number as usize) else { return };
+        if let Ok(indexed) = self.by_path.find_entry(entry.hash, |other| *other == number) {
+            indexed.remove();
             self.free.push(number);
         }
     }
@@ -353,10 +353,10 @@ impl OutstandingChanges {
         for undo in mark.undo.drain(mark.undo.len().saturating_sub(most)..).rev() {
             match undo {
                 Undo::Whole(number, Some(before)) => _ = self.set_change(number, Some(before)),
-                Undo::Whole(number, None) => self.leave_place(number),
+                Undo::Whole(number, None) => self.free_entry(number),
                 Undo::Data(number, of, before) => {
-                    let place = self.places.get_mut(number as usize);
-                    if let Some(change) = place.and_then(|place| place.change.as_mut()) {
+                    let entry = self.entries.get_mut(number as usize);
+                    if let Some(change) = entry.and_then(|entry| entry.change.as_mut()) {
                         change.zxid = of;
                         if let Some(node) = &mut change.state {
                             node.swap_data(before);
@@ -389,7 +389,7 @@ impl OutstandingChanges {
         self.going
     }
 
-    /// The transaction is applied: the tree itself shows its changes now. How many those were.
+    /// Marks the changes of an applied transaction for removal, and returns their number.
     pub fn applied(&mut self, zxid: Zxid) -> usize {
         let going = self.going;
         while let Some((at, session, znodes)) = self.ends.front().copied()
@@ -405,7 +405,7 @@ impl OutstandingChanges {
         changes + going - self.going
     }
 
-    /// Are records of applied transactions left that [`OutstandingChanges::remove_needless`] would remove?
+    /// Whether [`OutstandingChanges::remove_needless`] would remove anything.
     #[inline]
     pub fn has_needless(&self) -> bool {
         self.needless > 0 && !self.pinned
@@ -420,14 +420,14 @@ impl OutstandingChanges {
         for _ in 0..self.needless.min(CHANGES_AT_ONCE) {
             let Some((at, number)) = self.order.pop_front() else { break };
             self.needless -= 1;
-            let place = self.places.get(number as usize);
-            if place.and_then(|p| p.change.as_ref()).is_some_and(|change| change.zxid <= at) {
-                self.leave_place(number);
+            let entry = self.entries.get(number as usize);
+            if entry.and_then(|p| p.change.as_ref()).is_some_and(|change| change.zxid <= at) {
+                self.free_entry(number);
             }
         }
-        if self.order.is_empty() && self.places.len() > CHANGES_KEPT {
-            // The end of something large: nobody needs that much again soon.
-            (self.places, self.free) = (Vec::new(), Vec::new());
+        if self.order.is_empty() && self.entries.len() > CHANGES_KEPT {
+            // Frees the memory of a burst.
+            (self.entries, self.free) = (Vec::new(), Vec::new());
             (self.by_path, self.order) = (HashTable::new(), VecDeque::new());
         }
     }
@@ -435,7 +435,7 @@ impl OutstandingChanges {
     /// The paths of the session's ephemerals that have a change record.
     pub fn owned_by(&self, session: i64) -> impl Iterator<Item = &str> {
         let numbers = self.owned.range((session, 0)..=(session, u32::MAX));
-        numbers.filter_map(|(_, number)| Some(self.places.get(*number as usize)?.path.as_str()))
+        numbers.filter_map(|(_, number)| Some(self.entries.get(*number as usize)?.path.as_str()))
     }
 
     /// Whether an outstanding close deletes the ephemerals that the session has in the tree.
@@ -464,7 +464,7 @@ impl OutstandingChanges {
     }
 }
 
-/// The root has two spellings, as a path and as a parent; here it has one.
+/// The root is "/" as a path and "" as a parent. Both must find the same entry.
 fn key(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }

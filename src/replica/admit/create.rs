@@ -67,7 +67,7 @@ impl Admission<'_> {
         let kind_bytes = if matches!(new.kind, CreateKind::Ttl(_)) { 8 } else { 1 };
         self.room.reserve_operation(&path, 4 + len as usize + kind_bytes)?;
         let cversion = parent.sequence.wrapping_add(1);
-        // Most znodes have the list of their parent: one for both.
+        // Most znodes have their parent's ACL, and sharing it saves an allocation.
         let list = if *parent.acl == *acl { parent.acl.clone() } else { acl.as_slice().into() };
         let node = self.new_node(&path, new.data, list, self.new_owner(new.kind, mode));
         let parent = (parent_path, from, parent.into_owned());
@@ -109,7 +109,7 @@ impl Admission<'_> {
         }
     }
 
-    /// `node` comes into being below `parent`.
+    /// Records that `node` is created below `parent`.
     fn note_create(
         &mut self,
         node: (&str, ChangeSlot, NodeState),

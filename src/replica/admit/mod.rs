@@ -1,12 +1,11 @@
-//! From request to transaction: validation against the tree and everything under way
-//! (`PrepRequestProcessor`).
+//! Checks a write against the tree and all uncommitted writes, and makes its transaction (`PrepRequestProcessor`).
 //!
 //! # Invariants
 //!
-//! * Order of checks is ZooKeeper's: it decides which error a client sees.
-//! * A failed operation still takes a zxid and leaves an error transaction; one that cannot
-//!   be decoded does not (but a multi does), nor one that finds the disk full.
-//! * Admission changes nothing but [`OutstandingChanges`] and the tracker's closing marks.
+//! * The checks run in ZooKeeper's order, because that decides which error a client sees.
+//! * A failed operation still takes a zxid and logs an error transaction. The exceptions are a single operation that cannot
+//!   be decoded, and a write that finds the disk full.
+//! * Admission changes only [`OutstandingChanges`] and the tracker's marks of closing sessions.
 
 mod changes;
 mod close;
@@ -40,7 +39,7 @@ use bytes::Bytes;
 use changes::Mark;
 use std::cell::OnceCell;
 
-/// What admission looks at, and the one transaction that it makes.
+/// The state that one transaction is checked against, and the request that it is for.
 pub(super) struct Admission<'a> {
     pub config: &'a ReplicaConfig,
     pub store: &'a Store,
@@ -50,25 +49,25 @@ pub(super) struct Admission<'a> {
     /// Memory for the transaction.
     pub txn_pool: &'a mut TxnPool,
     pub session: SessionId,
-    /// What [`Admission::check_session`] said: the parts of a multi ask it again.
+    /// The cached result of [`Admission::check_session`], so that all parts of a multi get the same one.
     pub checked: OnceCell<Result<(), Refusal>>,
     pub identities: &'a [Id],
     pub checks: &'a AclChecks,
     pub room: Room,
-    /// Is the session held by another server than the one that asks?
+    /// Whether another server than the one that sent the request owns the session.
     pub moved: bool,
-    /// Is this the leader of an ensemble?
+    /// Whether this server is the leader of an ensemble.
     pub leads: bool,
     pub xid: i32,
     pub zxid: Zxid,
     pub wall_ms: i64,
-    /// May znodes and data grow? Not on a full disk.
+    /// Whether data may be added. False while the disk is full.
     pub growth: bool,
     /// What reconfigurations are checked against; `None` on a standalone server.
     pub standing: Option<&'a mut Standing>,
 }
 
-/// Why an operation is refused. Names what the observer wants to know beside the code.
+/// The error with which an operation is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Refusal(pub Code);
 
@@ -78,7 +77,7 @@ impl From<Code> for Refusal {
     }
 }
 
-/// The disk is full: answered without a transaction, which would itself need room.
+/// The disk is full. This is answered without a transaction, which would itself need space.
 const NO_ROOM: Refusal = Refusal(Code::SystemError);
 
 /// The result of admission.
@@ -135,7 +134,7 @@ impl Admission<'_> {
         TxnHeader { client_id: self.session.0, cxid: self.xid, zxid: self.zxid, time: self.wall_ms, kind }
     }
 
-    /// One operation, alone or as part of a multi (then with the multi's mark). Takes its ACL out of it.
+    /// Admits one operation, alone or as a part of the multi that `mark` belongs to. Takes the ACL out of `request`.
     fn one(
         &mut self,
         request: &mut Request<'_>,
@@ -180,7 +179,7 @@ impl Admission<'_> {
         }
     }
 
-    /// What owns an ephemeral must be known to the ensemble (`checkGlobalSession`).
+    /// The owner of an ephemeral must be a global session (`checkGlobalSession`).
     fn check_owner(&self) -> Result<(), Refusal> {
         let unknown = self.leads && self.sessions.get(self.session).is_none();
         if unknown && !mutant::on("upgrade-untold") {
@@ -189,7 +188,7 @@ impl Admission<'_> {
         self.check_session()
     }
 
-    /// Was the session's id made by this server?
+    /// Whether this server made the session's id.
     fn is_from_here(&self) -> bool {
         self.session.0.to_be_bytes()[0] == self.config.server_id
     }
@@ -211,7 +210,7 @@ impl Admission<'_> {
         Ok(acl)
     }
 
-    /// Does the list allow the caller what the rule of `op` asks for?
+    /// Fails unless the ACL gives the caller the permission that `op` needs.
     fn require(&self, list: &AclList, op: OpCode) -> Result<(), Refusal> {
         if self.checks.any_of(list, rule(op).bits(), self.caller()) {
             Ok(())
@@ -257,7 +256,7 @@ fn valid(path: &str) -> Result<(), Refusal> {
     path::validate(path).map_err(|_| Refusal(Code::BadArguments))
 }
 
-/// Expected -1 is any; the next version wraps.
+/// Checks the expected version, where -1 matches any, and returns the next one. It wraps as Java's `int` does.
 fn next_version(current: i32, expected: i32) -> Result<i32, Refusal> {
     if expected != -1 && expected != current {
         return Err(Code::BadVersion.into());

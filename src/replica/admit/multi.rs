@@ -1,11 +1,11 @@
-//! Multi: all parts or none, under one zxid. A long one takes several steps.
+//! Admits a multi: all its parts under one zxid, or none. A long one takes several steps.
 //!
 //! # Invariants
 //!
-//! * Every part sees the parts before it, and the same time and the same session as the first one.
-//! * After the first refusal nothing of the multi is left under way; the transaction holds
-//!   only error parts: the refusal's code, and RUNTIMEINCONSISTENCY for the parts after it.
-//! * A part that cannot be read, or that is no write, fails the whole request, also behind a refusal.
+//! * Every part sees the changes of the parts before it, and the same time and session state as the first one.
+//! * After the first refusal all changes of the multi are undone. The transaction then has only error parts: OK before the
+//!   refused part, the refusal's code for it, and RUNTIMEINCONSISTENCY after it.
+//! * A part that cannot be decoded, or that is not a write, fails the whole request, even if it comes after a refusal.
 
 use super::changes::Mark;
 use super::{Admission, Admitted, NO_ROOM, Refusal, Room};

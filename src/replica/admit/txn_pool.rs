@@ -1,10 +1,6 @@
-//! Memory of transactions that are over, for the next ones: a pipeline of writes asks the allocator
-//! for nothing that it had a moment ago.
+//! Reuses the allocations of finished transactions, so that a steady stream of writes needs few new ones.
 //!
-//! # Invariants
-//!
-//! * What is kept is bounded: lists, paths, and the length of each.
-//! * Nothing of an old transaction is seen in a new one: what is handed out is empty, or the path asked for.
+//! The number and the sizes of the kept lists and paths are bounded.
 
 use crate::limits::{PARTS_KEPT, PATH_KEPT, PATHS_KEPT};
 use crate::txn::{CreateTxn, SubTxn, Txn};
@@ -22,7 +18,7 @@ impl TxnPool {
         self.lists.pop().unwrap_or_default()
     }
 
-    /// This path, in memory of an old one.
+    /// Copies `path` into a kept string, if there is one.
     pub fn path(&mut self, path: &str) -> String {
         let Some(mut old) = self.paths.pop() else { return path.to_owned() };
         old.clear();
@@ -30,7 +26,7 @@ impl TxnPool {
         old
     }
 
-    /// A transaction is over.
+    /// Keeps the allocations of a finished transaction.
     pub fn take_back(&mut self, txn: Txn) {
         match txn {
             Txn::Multi(mut parts) => {

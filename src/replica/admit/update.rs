@@ -1,9 +1,7 @@
-//! Deletes, data, ACLs, version checks, and the server's own deletes.
+//! Admits `delete`, `setData`, `setACL` and `check`, and the server's own deletes.
 //!
-//! # Invariants
-//!
-//! * A delete needs the right on the parent before the node is even looked for: whoever may
-//!   not delete there does not learn what exists.
+//! A delete checks the permission on the parent before it looks for the znode, so a client that may not delete there does
+//! not learn what exists.
 
 use super::changes::{ChangeSlot, Mark, NewData, NodeState};
 use super::{Admission, Refusal, next_version, parent_of, share, valid};
@@ -50,7 +48,7 @@ impl Admission<'_> {
         Some(SubTxn { kind: kind::DELETE_CONTAINER, txn: Txn::Delete { path: self.txn_pool.path(path) } })
     }
 
-    /// `node` and its digest go from below `parent`.
+    /// Records that `node`, given with its digest, is deleted from `parent`.
     fn note_delete(
         &mut self,
         node: (&str, ChangeSlot, u32),
@@ -129,7 +127,7 @@ impl Admission<'_> {
     }
 }
 
-/// The parent of a path that may be deleted: not the root, nor the server's own nodes.
+/// The parent of a path. Fails for the root and the server's own znodes, which cannot be deleted.
 fn deletable_parent(path: &str) -> Result<&str, Refusal> {
     let parent = parent_of(path)?;
     match path {

@@ -1,16 +1,15 @@
-//! From changes to notifications.
+//! Turns the changes of a transaction into notifications.
 //!
 //! # Invariants
 //!
-//! * A connection is told only if its identities may read what the event is about, by the
-//!   ACL that the change names; a one-shot watch is used up all the same.
-//! * One event per connection and change: a deleted znode tells data and child watchers once.
-//! * A notification is encoded once a step, whoever gets it.
-//! * One step queues a bounded number of notifications. While some of a transaction are left, the node answers no
-//!   request and applies nothing: no client sees the change, or its zxid, before its event, and no watch is added.
+//! * A connection is notified only if its identities may read the znode, by the ACL that the change carries. A one-shot
+//!   watch is used up either way.
+//! * A connection gets one event per change, even if a deleted znode had both a data and a child watch of it.
+//! * One step queues a bounded number of notifications. While some are left, the node answers no request and applies
+//!   nothing. So no client sees the change, or its zxid, before its event, and no watch is added in between.
 
 use crate::auth::rules::event_bits;
-use crate::limits::{CHANGES_AT_ONCE, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
+use crate::limits::CHANGES_AT_ONCE;
 use crate::proto::event_frame;
 use crate::replica::conn::Conn;
 use crate::replica::context::Wakeups;
@@ -19,8 +18,6 @@ use crate::replica::read::ask::world_allows;
 use crate::replica::shared::Shared;
 use crate::tree::Change;
 use crate::types::{ConnId, mutant};
-use crate::watch::{Listed, Listing, WatchSummary};
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -41,21 +38,21 @@ pub(super) struct Delivery {
     collected: Vec<Change<'static>>,
     /// Changes that are left for later steps.
     rest: std::vec::IntoIter<Change<'static>>,
-    /// Watchers of the change whose turn it is.
+    /// The watchers of the current change.
     hits: Vec<ConnId>,
-    /// How many of them had their turn.
+    /// How many of them have been handled.
     served: usize,
-    /// Of those: who was told, and who may not read the znode.
+    /// How many of those were notified, and how many may not read the znode.
     told: usize,
     withheld: usize,
     frame: Vec<u8>,
-    /// Connections that are not woken yet, and the notifications that they have got together.
+    /// Connections that have not been woken yet, and about how many notifications they have in total.
     to_wake: Vec<Arc<Conn>>,
     unsent: usize,
 }
 
 impl Delivery {
-    /// Tells those who watch, while the store is held for writing; `dirty_conns` collects whom to wake. Returns units of work.
+    /// Queues the first notifications, and returns the units of work. The store must be held for writing.
     #[inline]
     pub fn begin(&mut self, shared: &Shared, changes: &[Change<'_>], wakeups: &mut Wakeups) -> u64 {
         if changes.is_empty() || mutant::on("event-lost") {
@@ -72,12 +69,12 @@ impl Delivery {
         work
     }
 
-    /// Keeps changes of which nobody may hear before their transaction is whole.
+    /// Keeps the changes of a long transaction, which no client may learn of before it is complete.
     pub fn collect(&mut self, changes: &[Change<'_>]) {
         self.collected.extend(changes.iter().map(Change::to_static));
     }
 
-    /// Those are told from the next step on. The store is held for writing.
+    /// Has the next steps deliver the collected changes. The store must be held for writing.
     pub fn begin_collected(&mut self, shared: &Shared) {
         if !self.collected.is_empty() && !mutant::on("event-lost") {
             self.rest = std::mem::take(&mut self.collected).into_iter();
@@ -85,7 +82,7 @@ impl Delivery {
         }
     }
 
-    /// Tells the next portion of those who are left, while the store is held for writing. Returns units of work.
+    /// Queues the next notifications, and returns the units of work. The store must be held for writing.
     pub fn resume(&mut self, shared: &Shared, wakeups: &mut Wakeups) -> u64 {
         let mut rest = std::mem::take(&mut self.rest);
         let (finished, work) = self.step(shared, rest.as_slice());
@@ -103,20 +100,20 @@ impl Delivery {
         work
     }
 
-    /// Requests may be answered again: everybody is told, or has lost its connection.
+    /// Lets reads be answered again, after every watcher has been notified or disconnected.
     pub fn end(&mut self, shared: &Shared, wakeups: &mut Wakeups) {
         wakeups.append_marked(&mut self.to_wake);
         *self = Delivery::default();
         shared.delivering.store(false, Ordering::Release);
     }
 
-    /// Are notifications left for later steps?
+    /// Whether notifications are left for later steps.
     #[inline]
     pub fn is_unfinished(&self) -> bool {
         self.rest.len() > 0
     }
 
-    /// Queues a portion of notifications: how many changes are finished then, and units of work.
+    /// Queues a batch of notifications. Returns the number of changes that are finished, and the units of work.
     fn step(&mut self, shared: &Shared, changes: &[Change<'_>]) -> (usize, u64) {
         let limit = if mutant::on("events-at-once") { usize::MAX } else { shared.config.events_at_once };
         let woken = self.to_wake.len();
@@ -178,40 +175,5 @@ impl Delivery {
             shared.note(&Event::Fired { kind: change.kind, told, withheld, bytes: told * self.frame.len() });
         }
         cost
-    }
-}
-
-impl Shared {
-    /// Sizes of the table of data watches. What closed connections have left is swept first, in portions.
-    pub fn watch_summary(&self) -> WatchSummary {
-        loop {
-            let mut watches = self.watches.lock();
-            if !watches.sweep(WATCHES_SWEPT_AT_ONCE) {
-                return watches.summary();
-            }
-        }
-    }
-
-    /// Shows `visit` the data watches by path, until it has enough. The table is held for portions only, never while
-    /// `visit` runs.
-    pub fn watches_by_path(&self, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
-        self.list_watches(Listing::by_path(), visit);
-    }
-
-    /// Shows `visit` the data watches by connection, as [`Shared::watches_by_path`] does.
-    pub fn watches_by_connection(&self, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
-        let _one_at_a_time = self.listing.lock();
-        self.list_watches(Listing::by_connection(), visit);
-    }
-
-    fn list_watches(&self, mut listing: Listing, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
-        let mut portion = Vec::new();
-        let mut more = true;
-        while more {
-            more = self.watches.lock().list(&mut listing, WATCHES_LISTED_AT_ONCE, &mut portion);
-            if portion.drain(..).any(|entry| visit(entry).is_break()) {
-                return;
-            }
-        }
     }
 }

@@ -1,11 +1,8 @@
-//! Replies of applied transactions.
+//! Encodes the replies to applied transactions.
 //!
-//! # Invariants
-//!
-//! * The header's zxid is the last applied one: this transaction's.
-//! * A failed multi is no error reply: its header says 0, its parts say what happened.
-//! * After the reply to closeSession nothing follows.
-//! * Whoever's session is held by another server gets no reply, and no other one after it.
+//! The zxid in the header is that of the transaction. The header of a failed multi has no error; its parts report what
+//! happened. Nothing follows the reply to `closeSession`. A client whose session has moved to another server gets no
+//! reply, and loses its connection.
 
 use crate::error::Code;
 use crate::jute::Writer;
@@ -23,7 +20,7 @@ use crate::tree::Applied;
 use crate::txn::{Txn, kind};
 use crate::types::{Now, SessionId, Stat, Zxid, mutant};
 
-/// Replies to whoever asked for an applied transaction, while the store is held.
+/// Queues the reply if a client of this server waits for the transaction. The store must still be held.
 pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: &Applied, now: Now) {
     let Some(origin) = pending.origin() else { return };
     let zxid = Zxid(store.tree.last_zxid().0 - i64::from(mutant::on("answer-of-another")));
@@ -42,7 +39,7 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
         OpCode::CreateSession if code == Code::Ok => {
             Some(connect::send_response(&origin.conn, SessionId(pending.record.header.client_id), false))
         }
-        // The leader would not have it: as if it were over already.
+        // The leader has refused the session, which the client sees as an expired one.
         OpCode::CreateSession => {
             let refused = ConnectResponse::refused(origin.conn.read_only_byte());
             origin.conn.push(|out| refused.encode(out));
@@ -65,7 +62,7 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
     shared.note(&Event::Answered { conn: &origin.conn, op: origin.op, path, code, stages, bytes });
 }
 
-/// The code of the reply's header: that of an error transaction, or what applying said.
+/// The code in the reply's header: that of an error transaction, or the result of applying.
 fn outcome(pending: &Pending, applied: &Applied) -> Code {
     match &pending.record.txn {
         Txn::Error { err } => Code::from_number(*err).unwrap_or(Code::SystemError),
@@ -74,8 +71,8 @@ fn outcome(pending: &Pending, applied: &Applied) -> Code {
     }
 }
 
-/// Was it refused, whole or in a part, because its session is held elsewhere? The connection then
-/// ends without a reply, as in ZooKeeper: its client has another one.
+/// Whether the write or one of its parts was refused because the session has moved. As in ZooKeeper, the connection then
+/// closes without a reply, since its client is using another one.
 fn is_moved(txn: &Txn) -> bool {
     match txn {
         Txn::Error { err } => *err == Code::SessionMoved.number(),

@@ -1,4 +1,4 @@
-//! What a transaction writes: its cost in units of work, and its znodes for the observer.
+//! The cost of a transaction in units of work, and the metrics of the znodes that it wrote.
 
 use crate::limits::BYTES_A_UNIT;
 use crate::replica::observe::Event;
@@ -6,7 +6,7 @@ use crate::replica::shared::Shared;
 use crate::txn::{SubTxn, Txn};
 use crate::types::path;
 
-/// What applying a transaction costs that took away `deleted` znodes.
+/// The cost of applying a transaction that has deleted `deleted` znodes.
 pub(super) fn units(txn: &Txn, deleted: usize) -> u64 {
     let data = |txn: &Txn| one_written(txn).map_or(0, |(_, bytes)| bytes / BYTES_A_UNIT);
     let (parts, data) = match txn {
@@ -16,7 +16,7 @@ pub(super) fn units(txn: &Txn, deleted: usize) -> u64 {
     (1 + parts.max(deleted) + data) as u64
 }
 
-/// Tells which znodes a transaction has written.
+/// Reports the znodes that a transaction has written.
 pub(super) fn written(shared: &Shared, txn: &Txn) {
     let tell = |path: &str, bytes: usize, times: usize| {
         shared.note(&Event::Written { path, bytes, times });
@@ -39,7 +39,7 @@ pub(super) fn paths_deleted(shared: &Shared, paths: &[String]) {
     paths.iter().for_each(|path| shared.note(&Event::Written { path, bytes: 0, times: 1 }));
 }
 
-/// The same of parts of a multi: those that are alike at once.
+/// Reports the znodes that parts of a multi have written. Consecutive parts with equal figures are reported together.
 pub(super) fn parts_written(shared: &Shared, parts: &[SubTxn]) {
     let tell =
         |(path, bytes, times): (&str, usize, usize)| shared.note(&Event::Written { path, bytes, times });

@@ -1,14 +1,13 @@
-//! Where a connection's frames enter the node.
+//! Takes a connection's frames, on the connection's own thread. Reads are answered here, and the rest goes to the core.
 //!
 //! # Invariants
 //!
-//! * A read is answered here only while no earlier request of its connection is under
-//!   way, and all events of the last change are queued; otherwise it follows those through the core.
-//! * A long answer is made by the core, and its connection is not read meanwhile: a client that pipelines such requests
-//!   gets the next answer when it has taken the last one.
-//! * Auth packets are handled at once, as in ZooKeeper: requests behind them already
-//!   have the new identity, requests before them keep the old one.
-//! * While a SASL token is being looked at nothing is taken from its connection.
+//! * A read is answered here only if no earlier request of its connection is in flight and all notifications of the last
+//!   transaction are queued. Otherwise it goes to the core too, which keeps it in order.
+//! * A long answer is built by the core, and its connection is not read meanwhile. A client that pipelines such requests
+//!   gets the next answer when it has taken the previous one.
+//! * Auth packets are handled at once, as in ZooKeeper. Later requests have the new identity, and earlier ones do not.
+//! * No frame is taken from a connection while one of its SASL tokens is being processed.
 
 use super::login;
 use super::{Conn, Phase};
@@ -92,7 +91,7 @@ fn request(
     }
     conn.track_reconnect(op);
     let served = op.filter(|op| serves(*op));
-    // What keeps a session alive, or ends it, is never refused by a limit.
+    // A limit never refuses a ping or the close of a session.
     let over_limit = over_limit && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
     let waits = conn.in_flight() > 0 && !mutant::on("read-overtakes-write");
     let watches = match served {
@@ -131,7 +130,7 @@ fn request(
 }
 
 thread_local! {
-    /// Requests of this thread's connections on their way to the core.
+    /// Holds the requests of this thread's connections on their way to the core.
     static ARENA: RefCell<Arena> = RefCell::new(Arena::new());
 }
 
@@ -140,8 +139,8 @@ fn keep(bytes: &[u8]) -> Bytes {
     ARENA.with_borrow_mut(|arena| arena.make(bytes.len(), |out| out.extend_from_slice(bytes)))
 }
 
-/// Does a client's request with this op code reach the tree? The server's own operations,
-/// and `check` outside a multi, are answered like unknown ones.
+/// Whether a client may send this op code. The server's own operations, and `check` outside a multi, are answered like
+/// unknown ones.
 fn serves(op: OpCode) -> bool {
     !matches!(op, OpCode::Check | OpCode::CreateSession) && rule(op) != Rule::ServerOnly
 }
@@ -151,7 +150,7 @@ fn auth(shared: &Shared, conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
         return Accepted::Close("an auth packet that cannot be read");
     };
     let held = conn.identities();
-    // Java's providers answer null with an exception, which is AUTHFAILED.
+    // ZooKeeper's providers throw on null data, which the client sees as AUTHFAILED.
     let outcome = match auth {
         Some(auth) => shared.config.providers.authenticate(&scheme, auth.0, conn.peer.ip(), &held),
         None => AuthOutcome::Failed(Refusal::new(Reason::AuthRefused, "nothing but null was presented")),
@@ -185,7 +184,7 @@ fn refuse_auth(shared: &Shared, conn: &Conn, xid: i32, scheme: &str, why: &Refus
     Accepted::Finish
 }
 
-/// Where a scheme is enforced, whoever has not proven one gets nothing else.
+/// Refuses the request and closes the connection if authentication is required and the client has not done it.
 fn unproven(shared: &Shared, conn: &Conn, xid: i32, op: Option<OpCode>) -> Option<Accepted> {
     if login::is_proven(shared, conn) {
         return None;

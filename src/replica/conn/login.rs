@@ -1,18 +1,17 @@
-//! Logins by SASL as the node sees them: a token goes out, a step comes back.
+//! The node's side of SASL authentication: it passes tokens out, and acts on the results.
 //!
 //! The exchange itself runs in the I/O layer, on threads that may block; see [`crate::auth::sasl`].
 //!
 //! # Invariants
 //!
-//! * Replies and failure replies are those of `ZooKeeperServer.processSasl`: zxid 0, and a token also where
-//!   there is an error, because the client reads one.
-//! * A connection logs in once. Its identities only ever come from a [`Login`], which somebody proved.
-//! * Where a login is required, a session that was made for whoever is refused ends with the refusal; one that was
-//!   renewed was somebody's before, and lives on for its time-out.
-//! * A connection that is kept after a refused login is kept a few times: a client that begins anew each time would never
-//!   do anything else.
-//! * Whoever is refused after our first token hears it at once, but is closed a little later: a client that
-//!   believes itself logged in would come back without a pause.
+//! * Replies are those of `ZooKeeperServer.processSasl`. They have the zxid 0, and a token even after an error, because
+//!   the client always reads one.
+//! * A connection authenticates once, and its SASL identities come only from a [`Login`].
+//! * If authentication is required, a refusal ends a session that the connection has just opened. A session that it has
+//!   resumed may belong to an authenticated client, and lives on until its timeout.
+//! * `allowSaslFailedClients` keeps a connection for a few refusals only, because some clients retry for ever.
+//! * A client that is refused after the server's first token gets the reply at once, but is disconnected a little later.
+//!   Such a client may believe that it has authenticated, and would otherwise reconnect without a pause.
 
 use super::{Conn, Phase};
 use crate::auth::reason::Reason;
@@ -28,7 +27,7 @@ use crate::types::Zxid;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// What became of an exchange by a step.
+/// The state of an exchange after a step.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SaslEnd {
     /// The client's next token is awaited.
@@ -38,14 +37,14 @@ pub enum SaslEnd {
     Kept(Reason),
     /// Refused; the connection closes once the reply is sent.
     Closes(Reason),
-    /// Refused, the reply is on its way; after a pause the caller closes it with
-    /// [`Conn::close_after_flush`] and wakes it.
+    /// Refused, and the reply is queued. After a pause the caller calls [`Conn::close_after_flush`] and wakes the
+    /// connection.
     ClosesLater(Reason),
-    /// Our own or a passing fault: the connection closes without a reply.
+    /// A fault of the server, or a temporary one. The connection closes without a reply.
     Broken(Reason),
 }
 
-/// Takes a SASL request: from here on the connection is held until the step is finished.
+/// Takes a SASL request. The connection is not read until the step is finished.
 pub(super) fn begin(conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
     let Ok(Decoded::Sasl { token }) = Decoded::decode(OpCode::Sasl, &mut r) else {
         return Accepted::Close("a SASL request that cannot be read");
@@ -72,7 +71,7 @@ pub fn without_sasl(conn: &Conn, xid: i32) {
     end(conn);
 }
 
-/// Takes what a token led to: replies, adds identities, closes. May be called on any thread.
+/// Acts on the result of a step: replies, and adds identities or closes the connection. May be called on any thread.
 pub fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep) -> SaslEnd {
     let ended = match step {
         SaslStep::Challenge(token) => {
@@ -116,11 +115,11 @@ fn refuse(shared: &Shared, conn: &Conn, xid: i32, refusal: &Refusal) -> SaslEnd 
     }
     let code = if secure { Code::SessionClosedRequireSaslAuth } else { Code::AuthFailed };
     reply(conn, xid, shared.config.error_codes.translate(code), None);
-    // Whoever has proven itself by another scheme keeps its session for whoever resumes it.
+    // A client that has authenticated with another scheme keeps its session, and may resume it.
     let stranger = secure && !is_proven(shared, conn) && conn.login.new_session.load(Ordering::Relaxed);
     conn.login.turned_away.store(stranger, Ordering::Release);
     if conn.login.challenged.load(Ordering::Relaxed) {
-        // Nothing of it is read any more; what is queued still leaves.
+        // This stops reading, while the queued reply is still sent.
         conn.set_phase(Phase::Closed);
         return SaslEnd::ClosesLater(refusal.reason);
     }
@@ -142,18 +141,18 @@ fn end(conn: &Conn) {
     conn.wake();
 }
 
-/// Tells the observer of a refusal that needs no reply, or has one already.
+/// Reports a refusal to the observer, without sending a reply.
 pub fn note_refusal(shared: &Shared, conn: &Conn, scheme: &str, refusal: &Refusal) {
     let principal = refusal.who.as_deref();
     shared.note(&Event::Authenticated { conn, scheme, principal, refused: Some(refusal) });
 }
 
-/// The connection is closed for good: a session that was made for it ends with it.
+/// Has the connection's session end with the connection, if the connection opened it.
 pub fn turn_away(conn: &Conn) {
     conn.login.turned_away.store(conn.login.new_session.load(Ordering::Relaxed), Ordering::Release);
 }
 
-/// Has the connection proven what every session has to prove here? True where nothing is demanded.
+/// Whether the connection has authenticated with a required scheme, or none is required.
 pub fn is_proven(shared: &Shared, conn: &Conn) -> bool {
     let Some(schemes) = &shared.config.enforcement.schemes else { return true };
     if conn.login.proven.load(Ordering::Relaxed) {

@@ -1,20 +1,19 @@
-//! How far the login of a connection has come. What follows from it is in [`super::login`].
+//! The progress of a connection's authentication. [`super::login`] acts on it.
 
 use crate::auth::sasl::Login;
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-/// How far a connection's login has come.
 #[derive(Default)]
 pub struct LoginState {
     pub(super) under_way: AtomicBool,
     pub(super) challenged: AtomicBool,
     pub(super) proven: AtomicBool,
-    /// Its session was made for it, and not renewed by it.
+    /// Whether the connection opened its session, as opposed to resuming it.
     pub(super) new_session: AtomicBool,
     pub(super) turned_away: AtomicBool,
-    /// Refusals after which it was kept.
+    /// The number of refusals after which the connection was kept.
     pub(super) kept: AtomicU32,
     pub(super) login: RwLock<Option<Arc<Login>>>,
 }

@@ -1,10 +1,11 @@
-//! A connection as the node knows it: identities, session, outgoing bytes.
+//! A client's connection, shared by its own task and the core: its session, identities and outgoing bytes.
 //!
 //! # Invariants
 //!
-//! * Outgoing bytes are whole frames, in the order in which they must leave.
-//! * A connection holds at most one session, for its whole life.
+//! * The outgoing queue holds whole frames, in the order in which they must be sent.
+//! * A connection holds at most one session in its life.
 //! * After [`Conn::close_after_flush`] nothing more is queued.
+//! * The lock order is `queue`, `busy`, `identities`.
 
 pub mod accept;
 pub mod login;
@@ -34,7 +35,7 @@ pub trait Wake: Send + Sync {
     /// Outgoing bytes were queued, or the connection is to be closed.
     fn wake(&self);
 
-    /// The same, and the caller has the time to send the bytes by itself.
+    /// Like [`Wake::wake`], but the calling thread has time to write to the socket itself.
     fn send(&self) {
         self.wake();
     }
@@ -43,7 +44,6 @@ pub trait Wake: Send + Sync {
 /// The scheme of the identity that passes every ACL.
 const SUPER: &str = "super";
 
-/// How far a connection has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Phase {
@@ -53,16 +53,16 @@ pub enum Phase {
     Connecting = 1,
     /// A session is established.
     Established = 2,
-    /// The node has let it go.
+    /// The node has closed it, or its socket is closed.
     Closed = 3,
 }
 
-/// What a task took out to send.
+/// What a task has to do after it has sent the bytes that it took from the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Outgoing {
-    /// Close once everything taken is sent.
+    /// Close the connection.
     pub close_after: bool,
-    /// There is more of a long answer, to be taken when this is sent.
+    /// Take the next part of a long answer.
     pub more: bool,
 }
 
@@ -75,13 +75,13 @@ struct Queue {
     close: bool,
 }
 
-/// Long answers, and what stood before them.
+/// Long answers, each preceded by the frames that were queued before it.
 #[derive(Default)]
 struct LongAnswers {
     pieces: VecDeque<Bytes>,
     /// Bytes in `pieces`.
     size: usize,
-    /// Keeps the names in `pieces` for whoever lists the same parent meanwhile.
+    /// Keeps the names in `pieces` available to other clients that list the same parent meanwhile.
     names: Option<Arc<ChildNames>>,
 }
 
@@ -91,7 +91,7 @@ impl LongAnswers {
         self.pieces.push_back(piece);
     }
 
-    /// Moves up to `limit` bytes behind `into`.
+    /// Moves bytes to the end of `into` until that holds `limit`.
     fn take(&mut self, into: &mut Vec<u8>, limit: usize) {
         while into.len() < limit
             && let Some(mut piece) = self.pieces.pop_front()
@@ -107,12 +107,13 @@ impl LongAnswers {
 }
 
 impl Queue {
-    /// What holds the connection's next request back. Pieces may be memory of others: they never count as too much.
+    /// The size that decides whether the connection's next request is read. Pieces may be shared with other connections,
+    /// so they can pause a connection but never exceed its hard limit.
     fn len(&self) -> usize {
         self.bytes.len() + self.long.as_ref().map_or(0, |long| long.size.min(OUTGOING_HIGH_WATER))
     }
 
-    /// Moves up to `limit` bytes behind `into`.
+    /// Moves the queued bytes to the end of `into`. `limit` applies only to long answers.
     fn take(&mut self, into: &mut Vec<u8>, limit: usize) -> Outgoing {
         if let Some(long) = &mut self.long {
             long.take(into, limit);
@@ -131,25 +132,26 @@ impl Queue {
     }
 }
 
-/// Large requests of a connection that are under way. Answers come in the order of the requests.
+/// The large requests of a connection that are in flight. Replies come in the order of the requests, so counting them
+/// tells which request has ended.
 #[derive(Default)]
 struct LargeRequests {
-    /// Requests that were answered since the first of these came.
+    /// The number of replies since the first of these requests arrived.
     answered: u64,
-    /// Which answer each waits for, and its bytes.
+    /// For each request, the number of its reply and its size.
     waiting: VecDeque<(u64, usize)>,
 }
 
-/// What an idle connection has no use for.
+/// State that is allocated only while it is needed, to keep 100,000 idle connections small.
 #[derive(Default)]
 struct Busy {
     large: LargeRequests,
-    /// Names of the children that it is listing, until they are complete.
+    /// The names of the children that the connection is listing, until they are complete.
     names: Option<Arc<ChildNames>>,
     withheld: WithheldEvents,
 }
 
-/// Counters of the `cons` word. All relaxed: they are read for people.
+/// The counters that `cons` reports. Nothing depends on them, so all accesses are relaxed.
 #[derive(Debug, Default)]
 pub struct ConnStats {
     pub received: AtomicU64,
@@ -173,7 +175,7 @@ impl ConnStats {
         self.replies.load(Ordering::Relaxed) + self.events.load(Ordering::Relaxed)
     }
 
-    /// Forgets everything, as `crst` asks (`ServerCnxn.resetStats`).
+    /// Resets the counters for `crst` (`ServerCnxn.resetStats`).
     pub fn reset(&self) {
         let sums = [&self.received, &self.events, &self.total_latency_ms, &self.replies];
         let latencies = [&self.last_latency_ms, &self.min_latency_ms, &self.max_latency_ms];
@@ -190,16 +192,14 @@ impl ConnStats {
 pub struct Conn {
     /// Never reused.
     pub id: ConnId,
-    /// Who is at the other end.
     pub peer: SocketAddr,
-    /// Did it come by the TLS port (`secureClientPort`)?
+    /// Whether it was accepted on `secureClientPort`.
     pub secure: bool,
     /// Wall time of the accept, ms since 1970.
     pub established_ms: i64,
-    /// Counters.
     pub stats: ConnStats,
     queue: Mutex<Queue>,
-    /// Bytes in the queue, for those who only want to know.
+    /// The length of the queue, for readers that must not take its lock.
     queued: AtomicUsize,
     wake: Arc<dyn Wake>,
     encrypted: AtomicBool,
@@ -207,7 +207,7 @@ pub struct Conn {
     touched: AtomicBool,
     in_flight: AtomicU32,
     has_large: AtomicBool,
-    /// The last request that went to the core has a long answer.
+    /// Whether the last request that went to the core has a long answer.
     long_read: AtomicBool,
     /// Whether events that it may not read are kept: see [`withheld`].
     is_reconnecting: AtomicBool,
@@ -216,7 +216,7 @@ pub struct Conn {
     session: OnceLock<Arc<Session>>,
     identities: RwLock<Identities>,
     pub(super) login: LoginState,
-    /// Place of the last audit record that its bytes have to wait for.
+    /// The position of the last audit record that must be on disk before the queued bytes are sent.
     record: AtomicU64,
 }
 
@@ -258,17 +258,16 @@ impl Conn {
         })
     }
 
-    /// Does it use TLS? On a port that takes both, [`Conn::secure`] does not tell.
+    /// Whether it uses TLS. With port unification this can differ from [`Conn::secure`].
     pub fn encrypted(&self) -> bool {
         self.encrypted.load(Ordering::Acquire)
     }
 
-    /// Its TLS handshake is done.
+    /// Records that the TLS handshake has completed.
     pub fn set_encrypted(&self) {
         self.encrypted.store(true, Ordering::Release);
     }
 
-    /// How far it has come.
     pub fn phase(&self) -> Phase {
         match self.phase.load(Ordering::Acquire) {
             0 => Phase::Fresh,
@@ -282,23 +281,22 @@ impl Conn {
         self.phase.store(phase as u8, Ordering::Release);
     }
 
-    /// The session it holds; [`SessionId::NONE`] before the connect is answered.
+    /// The id of its session, or [`SessionId::NONE`] before it has one.
     pub fn session_id(&self) -> SessionId {
         self.session.get().map_or(SessionId::NONE, |s| s.id)
     }
 
-    /// The session it holds.
     pub fn session(&self) -> Option<&Arc<Session>> {
         self.session.get()
     }
 
     pub(super) fn set_session(&self, session: Arc<Session>) {
-        // A connection connects once: a second session is impossible by phase.
+        // The phase admits only one connect request, so there is never a second session.
         let _ = self.session.set(session);
     }
 
-    /// Was its login refused where one is required, and its session made for it? Then that has to
-    /// end: the node ends it with [`super::Input::Gone`].
+    /// Whether it failed a required authentication after it had opened a new session. The node then ends that session
+    /// on [`Input::Gone`](super::Input::Gone).
     pub fn is_turned_away(&self) -> bool {
         self.login.is_turned_away()
     }
@@ -312,19 +310,19 @@ impl Conn {
         self.read_only_byte.load(Ordering::Relaxed).then_some(false)
     }
 
-    /// The client was heard.
+    /// Restarts the timeout of its session.
     pub fn touch(&self, now: Instant) {
         if let Some(s) = self.session.get() {
             s.touch(now);
         }
     }
 
-    /// What it has proven to be.
+    /// The identities that the client has proven, including its address.
     pub fn identities(&self) -> Identities {
         self.identities.read().clone()
     }
 
-    /// Adds what it has proven; an identity that it has already is not added twice.
+    /// Adds identities, skipping those that it already has.
     pub fn add_identities(&self, ids: Vec<Id>) {
         let mut held = self.identities.write();
         let mut list: Vec<Id> = held.to_vec();
@@ -336,7 +334,7 @@ impl Conn {
         *held = list.into();
     }
 
-    /// May a client add these by its own choice? Those that it has already take no room.
+    /// Whether these identities fit the limits for auth packets. Those that it already has take no room.
     pub(super) fn has_room_for(&self, ids: &[Id]) -> bool {
         let held = self.identities();
         let all = || held.iter().chain(ids.iter().filter(|id| !held.contains(id)));
@@ -344,17 +342,17 @@ impl Conn {
         all().count() <= IDENTITIES && bytes <= IDENTITY_BYTES
     }
 
-    /// Who logged in by SASL, if somebody did.
+    /// The result of a successful SASL exchange.
     pub fn login(&self) -> Option<Arc<Login>> {
         self.login.login()
     }
 
-    /// Is a SASL token being looked at? Nothing may be read meanwhile.
+    /// Whether a SASL token is being processed. The connection must not be read meanwhile.
     pub fn is_logging_in(&self) -> bool {
         self.login.is_under_way()
     }
 
-    /// Gives it the super identity for a time; false if it has proven that already.
+    /// Grants the super identity temporarily. Returns false if the client has proven it anyway.
     pub fn grant_super(&self) -> bool {
         let mut held = self.identities.write();
         if held.iter().any(|id| id.scheme == SUPER) {
@@ -364,13 +362,13 @@ impl Conn {
         true
     }
 
-    /// Takes back what [`Conn::grant_super`] gave. Requests that came before keep it.
+    /// Undoes [`Conn::grant_super`]. Requests that have already arrived keep the identity.
     pub fn revoke_super(&self) {
         let mut held = self.identities.write();
         *held = held.iter().filter(|id| id.scheme != SUPER).cloned().collect();
     }
 
-    /// Requests that the node has and has not answered.
+    /// The number of its requests that the node has not answered yet.
     pub fn in_flight(&self) -> u32 {
         self.in_flight.load(Ordering::Acquire)
     }
@@ -379,7 +377,7 @@ impl Conn {
         self.long_read.store(long, Ordering::Relaxed);
     }
 
-    /// Is the core making a long answer for it? It is not to be read meanwhile.
+    /// Whether the core is building a long answer for it. The connection must not be read meanwhile.
     pub fn awaits_long_answer(&self) -> bool {
         self.long_read.load(Ordering::Relaxed) && self.in_flight() > 0
     }
@@ -388,7 +386,7 @@ impl Conn {
         self.in_flight.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// The request whose flight has just begun is a large one.
+    /// Records that the request that was just counted as in flight is a large one.
     pub(super) fn begin_large(&self, bytes: usize) {
         let mut busy = self.busy.lock();
         let large = &mut busy.get_or_insert_default().large;
@@ -396,7 +394,7 @@ impl Conn {
         self.has_large.store(true, Ordering::Release);
     }
 
-    /// A request was answered; bytes of large ones that are not under way any more.
+    /// Records that a request has ended. Returns its size if it was a large one, and otherwise 0.
     pub(super) fn end_flight(&self) -> usize {
         let left = self.in_flight.fetch_sub(1, Ordering::AcqRel) - 1;
         if self.has_large.load(Ordering::Acquire) { self.end_large(left) } else { 0 }
@@ -420,7 +418,7 @@ impl Conn {
         freed
     }
 
-    /// The names that it is listing, for whoever makes more of them.
+    /// Gives access to the names that the connection is listing.
     pub(super) fn with_names<R>(&self, make: impl FnOnce(&mut Option<Arc<ChildNames>>) -> R) -> R {
         self.with_busy(|busy| make(&mut busy.names))
     }
@@ -432,7 +430,7 @@ impl Conn {
         made
     }
 
-    /// It lists nothing any more.
+    /// Drops the names of a listing that is no longer needed.
     pub(super) fn forget_names(&self) {
         let mut held = self.busy.lock();
         if let Some(busy) = held.as_deref_mut() {
@@ -441,8 +439,7 @@ impl Conn {
         }
     }
 
-    /// Appends whole frames. Ignored once the connection is closing. It is with more than [`OUTGOING_HARD`]
-    /// bytes: its task would end it for them, but may not run before all answers behind a write are made.
+    /// Appends whole frames to the queue. Returns `None`, without calling `write`, if the connection is closing.
     pub(super) fn push<R>(&self, write: impl FnOnce(&mut Vec<u8>) -> R) -> Option<R> {
         let mut q = self.open_queue()?;
         let written = write(&mut q.bytes);
@@ -450,7 +447,8 @@ impl Conn {
         Some(written)
     }
 
-    /// The queue, if something may be added to it.
+    /// Locks the queue unless the connection is closing. A queue above [`OUTGOING_HARD`] closes it here, because its task
+    /// may not get to run before the core has answered all the reads that waited for a write.
     fn open_queue(&self) -> Option<MutexGuard<'_, Queue>> {
         let mut q = self.queue.lock();
         if q.bytes.len() > OUTGOING_HARD {
@@ -476,7 +474,7 @@ impl Conn {
         Some(head.len() + shared + tail.len())
     }
 
-    /// Bytes of long answers that its socket has not taken yet.
+    /// The bytes of long answers that its task has not taken yet.
     pub(super) fn unsent_pieces(&self) -> usize {
         self.queue.lock().long.as_ref().map_or(0, |long| long.size)
     }
@@ -487,7 +485,7 @@ impl Conn {
         self.set_phase(Phase::Closed);
     }
 
-    /// Marks it for a wake-up; true for the first mark since the last wake-up.
+    /// Marks it for a wake-up. Returns false if it was marked already.
     pub(super) fn mark_touched(&self) -> bool {
         !self.touched.load(Ordering::Acquire) && !self.touched.swap(true, Ordering::AcqRel)
     }
@@ -504,7 +502,7 @@ impl Conn {
         self.wake.send();
     }
 
-    /// Moves all queued bytes behind `into`, whose capacity is recycled where possible.
+    /// Appends all queued bytes to `into`, and reuses the capacity of `into` if it is empty.
     pub fn take_outgoing(&self, into: &mut Vec<u8>) -> Outgoing {
         self.take(&mut self.queue.lock(), into, usize::MAX)
     }
@@ -514,20 +512,19 @@ impl Conn {
         self.take(&mut self.queue.lock(), into, OUTGOING_PORTION)
     }
 
-    /// Bytes that are queued from now on leave only when audit records up to `place` are safe.
+    /// Holds back the queue until the audit records up to `place` are on disk.
     pub fn wait_for_record(&self, place: u64) {
         self.record.fetch_max(place, Ordering::AcqRel);
     }
 
-    /// [`Conn::take_portion`], if all records about it are safe. A record is asked for before
-    /// its reply is queued, so what is queued now has named its record.
+    /// Like [`Conn::take_portion`], but takes nothing unless the audit records that the queue waits for are at or before
+    /// `safe`. A record is registered before its reply is queued, so checking under the queue's lock cannot miss one.
     pub fn take_if_recorded(&self, safe: u64, into: &mut Vec<u8>) -> Option<Outgoing> {
         let mut q = self.queue.lock();
         (self.record.load(Ordering::Acquire) <= safe).then(|| self.take(&mut q, into, OUTGOING_PORTION))
     }
 
-    /// Lends an empty buffer with room, so that coming answers need no allocation. Left
-    /// alone when the queue has room of its own.
+    /// Gives the queue an empty buffer with capacity, unless it has one, so that the next answers need no allocation.
     pub fn lend(&self, buffer: &mut Vec<u8>) {
         let mut q = self.queue.lock();
         if q.bytes.capacity() == 0 {
@@ -540,15 +537,7 @@ impl Conn {
         self.queued.load(Ordering::Relaxed)
     }
 
-    /// Gives back the memory of an empty queue (an idle connection owns no buffer).
-    pub fn release_memory(&self) {
-        let mut q = self.queue.lock();
-        if q.bytes.is_empty() {
-            q.bytes = Vec::new();
-        }
-    }
-
-    /// Books a reply in the counters of the `cons` word.
+    /// Counts a reply in the statistics of `cons`.
     pub(super) fn book_reply(&self, op: OpCode, xid: i32, zxid: Zxid, received: Instant, now: Instant) {
         let s = &self.stats;
         let latency = u32::try_from(now.since(received).as_millis()).unwrap_or(u32::MAX);
@@ -557,7 +546,7 @@ impl Conn {
         s.last_zxid.store(zxid.0, Ordering::Relaxed);
         s.last_response_ms.store(now.millis(), Ordering::Relaxed);
         s.last_latency_ms.store(latency, Ordering::Relaxed);
-        // A plain look first: what would change nothing is no locked instruction.
+        // Loading first avoids a locked instruction in the usual case that nothing changes.
         if s.replies.fetch_add(1, Ordering::Relaxed) == 0 {
             s.min_latency_ms.store(latency, Ordering::Relaxed);
         } else if latency < s.min_latency_ms.load(Ordering::Relaxed) {
@@ -578,7 +567,7 @@ impl Conn {
     }
 }
 
-/// Nobody needs it any more: its memory goes.
+/// Frees the state if none of it is in use.
 fn release(held: &mut Option<Box<Busy>>) {
     if held
         .as_ref()

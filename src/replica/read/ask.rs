@@ -1,4 +1,4 @@
-//! A request that only reads, and what its connection may see.
+//! A read request, and the permission checks for it.
 
 use crate::auth::rules::rule;
 use crate::auth::{AclChecks, Caller, Identities};
@@ -13,12 +13,12 @@ use crate::tree::{AclList, NodeView};
 use crate::types::{Acl, Instant};
 use crate::watch::WatchKind;
 
-/// Whose identities count: those of now, or those that the request came with.
+/// Which identities a read is checked with.
 #[derive(Clone, Copy, Debug)]
 pub enum Holder<'a> {
-    /// The connection's.
+    /// The connection's current ones, for a read that is answered on arrival.
     Live,
-    /// These.
+    /// Those that the connection had when a queued read arrived.
     Held(&'a Identities),
 }
 
@@ -34,7 +34,7 @@ pub struct Ask<'a> {
     pub received: Instant,
 }
 
-/// Is the session of the connection on its way out, or gone?
+/// Whether the connection's session is closing or has ended.
 pub fn is_closing(conn: &Conn) -> bool {
     conn.session().is_none_or(|s| s.is_closing())
 }
@@ -54,7 +54,7 @@ pub fn may(shared: &Shared, ask: &Ask<'_>, list: &AclList, bits: i32) -> bool {
     }
 }
 
-/// The node, if it exists and its list allows what the rule of the operation asks for.
+/// Looks up a znode and checks that the caller has the permission that the operation needs.
 pub fn readable<'s>(
     shared: &Shared,
     store: &'s Store,
@@ -72,7 +72,7 @@ pub fn write_data(node: &NodeView<'_>, out: &mut Vec<u8>) {
     write_stat(&mut w, &node.stat());
 }
 
-/// The common case, decided without touching the connection's identities.
+/// Decides the most common ACL without locking the connection's identities.
 pub fn world_allows(list: &[Acl], bits: i32) -> bool {
     matches!(list, [only] if only.perms & bits != 0 && only.id.scheme == "world" && only.id.id == "anyone")
 }

@@ -1,12 +1,12 @@
-//! Answers to getChildren of parents with many children.
+//! Answers `getChildren` for parents with many children.
 //!
-//! Names are made in pieces that all who list the parent share, a few under one hold of the store. A connection's own
-//! part of such an answer is a head, a tail, and the bytes that its socket takes next.
+//! The names are encoded in pieces, a few under each hold of the store, and all clients that list the parent share them.
+//! A connection owns only the head and the tail of its answer, and the bytes that its socket takes next.
 //!
 //! # Invariants
 //!
-//! * The answer is the parent's state at one moment, and its watch is set in the same.
-//! * Nothing is made for who may not read it.
+//! * The answer shows the parent at one moment, and its watch is set at that same moment.
+//! * No piece is encoded for a client that may not read the parent.
 
 use super::ask::{Ask, Holder, is_closing, may, watch};
 use crate::auth::AclChecks;
@@ -23,8 +23,8 @@ use crate::types::{Instant, Zxid, mutant};
 use crate::watch::WatchKind;
 use std::sync::Arc;
 
-/// Makes a part of what the answer to a frame needs, if that is much. True when the frame is to be accepted, false
-/// when it is to be offered again, after others had their turn.
+/// Encodes some pieces if the frame asks for a long listing. Returns true if the frame can be accepted now, and false if
+/// the caller should yield to other connections and call again.
 pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
     let mut r = Reader::new(body);
     let Ok(header) = RequestHeader::decode(&mut r) else { return true };
@@ -43,21 +43,22 @@ pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
         Ask { conn, xid: header.xid, op, record, holder: Holder::Live, checks, received: Instant::default() };
     let store = shared.store();
     let Some(node) = readable(shared, &store, &ask, &path) else {
-        conn.forget_names(); // of a parent that has become small
+        // The parent may have shrunk since the last call.
+        conn.forget_names();
         return true;
     };
     let pieces = if mutant::on("listing-at-once") { usize::MAX } else { PIECES_AT_ONCE };
     conn.with_names(|names| node.shared_names(names, pieces).is_some())
 }
 
-/// A parent with many children, if whoever asks may list it.
+/// The parent, if it has many children and the caller may list them.
 fn readable<'s>(shared: &Shared, store: &'s Store, ask: &Ask<'_>, path: &str) -> Option<NodeView<'s>> {
     let node = store.tree.get(path).filter(|node| node.child_count() > CHILDREN_COPIED)?;
     may(shared, ask, node.acl(), crate::auth::rules::rule(ask.op).bits()).then_some(node)
 }
 
-/// Answers a long listing: its bytes, `None` inside if the connection takes no more. `None` where it is no such
-/// listing, or none that is allowed.
+/// Queues a long listing. Returns `None` if the request is not one, or is not allowed. Otherwise returns the size of the
+/// reply, which is `None` if the connection is closing.
 pub fn answer(
     shared: &Shared,
     store: &Store,
@@ -70,7 +71,7 @@ pub fn answer(
         return None;
     }
     let node = readable(shared, store, ask, path)?;
-    // What is missing now has changed since it was prepared.
+    // Only the pieces that have changed since `prepare` are encoded here.
     let pieces = ask.conn.with_names(|names| node.shared_names(names, usize::MAX))?;
     if *watched {
         watch(shared, ask.conn, path, WatchKind::Child);

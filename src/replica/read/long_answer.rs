@@ -1,13 +1,8 @@
-//! Answers to getEphemerals and multi-read, whose length the client decides.
+//! Answers `getEphemerals` and multi-reads, whose length the client decides.
 //!
-//! A short one is made at once, where its request is. A long one goes to the core, which makes it in pieces and applies
-//! nothing in between ([`super::long_steps`]).
-//!
-//! # Invariants
-//!
-//! * All pieces are of one state of the tree.
-//! * Parts of a multi-read are independent: a refused one is an error result among the others. Watch flags are ignored.
-//! * An answer to a multi-read that is larger than a connection's queue may be is none.
+//! A short answer is built at once. A long one is built by the core in pieces, and the core applies nothing in between.
+//! The parts of a multi-read are independent: a refused part is an error result among the others. Their watch flags are
+//! ignored. A reply larger than [`OUTGOING_HARD`] fails with `MarshallingError`.
 
 use super::ask::{Ask, readable, write_data};
 use crate::error::Code;
@@ -21,12 +16,12 @@ use crate::tree::NodeId;
 use crate::types::Zxid;
 use bytes::Bytes;
 
-/// Parts, names and half KiB of data in one piece.
+/// The size of a piece, where a part, a name and half a KiB of data each count as 1.
 fn piece_size(shared: &Shared) -> usize {
     READS_A_PART * shared.config.portion("long-read-at-once")
 }
 
-/// Is it one of the two, with more to answer than fits into a piece?
+/// Whether the request is one of these two, and its answer needs more than one piece.
 #[inline]
 pub fn is_long(shared: &Shared, store: &Store, ask: &Ask<'_>) -> bool {
     match ask.op {
@@ -60,18 +55,18 @@ fn has_long_parts(store: &Store, record: &[u8], most: usize) -> bool {
     size > most
 }
 
-/// How far an answer is.
+/// The progress of an answer.
 #[derive(Debug, Default)]
 pub struct LongAnswer {
     pieces: Vec<Bytes>,
-    /// Their bytes.
+    /// The total size of the pieces.
     len: usize,
-    /// The state that they show.
+    /// The state of the tree that all pieces must show.
     zxid: Option<Zxid>,
-    /// Of getEphemerals: the next one, and how many paths are in the pieces.
+    /// For `getEphemerals`: the next ephemeral, and the number of paths so far.
     ephemeral: NodeId,
     paths: usize,
-    /// Of a multi-read: the next part, and where its list goes on if a piece has ended in it.
+    /// For a multi-read: the next part, and the next child if the last piece ended within a listing.
     part: MultiCursor,
     child: Option<usize>,
 }
@@ -88,7 +83,7 @@ impl LongAnswer {
         Ok(())
     }
 
-    /// Makes one piece; true when it was the last one.
+    /// Builds one piece. Returns true if it was the last one.
     pub fn make_piece(&mut self, shared: &Shared, store: &Store, ask: &Ask<'_>) -> Result<bool, Code> {
         let zxid = store.tree.last_zxid();
         assert_eq!(*self.zxid.get_or_insert(zxid), zxid, "the tree has changed under a long answer");
@@ -99,14 +94,14 @@ impl LongAnswer {
         Ok(complete)
     }
 
-    /// Appends what stands before the pieces, once all are made.
+    /// Appends the bytes that precede the pieces. They are known only when all pieces are built.
     pub fn write_head(&self, op: OpCode, out: &mut Vec<u8>) {
         if op == OpCode::GetEphemerals {
             Writer::new(out).length(self.paths);
         }
     }
 
-    /// The pieces, and their bytes.
+    /// The pieces and their total size.
     pub fn into_pieces(self) -> (Vec<Bytes>, usize) {
         (self.pieces, self.len)
     }
@@ -184,7 +179,7 @@ impl LongAnswer {
         Ok(false)
     }
 
-    /// Writes one result, or up to `most` names of it; how much that was.
+    /// Writes one result, or names of a listing up to the size `most`. Returns the size written, in the units of a piece.
     fn write_part(
         &mut self,
         shared: &Shared,

@@ -1,10 +1,9 @@
-//! Answers that need the tree and change nothing but the caller's watches.
+//! Answers the requests that change nothing but the caller's watches.
 //!
 //! # Invariants
 //!
-//! * The store is held from the first look to the queued reply: a later transaction's
-//!   event cannot overtake it.
-//! * Where a read fails nothing is watched (but `exists` on a missing znode, which is no failure).
+//! * The store is held from the lookup until the reply is queued, so the event of a later transaction cannot overtake it.
+//! * A read that fails sets no watch, except for `exists` on a missing znode.
 
 pub mod ask;
 pub mod listing;
@@ -28,7 +27,7 @@ use crate::watch::WatchKind;
 use ask::{Ask, Holder, is_closing, may, readable, watch, write_data};
 use long_answer::LongAnswer;
 
-/// Answers into the connection's queue.
+/// Answers a request into its connection's queue.
 pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
     let ahead = i64::from(ask.op == OpCode::Ping && mutant::on("ping-ahead"));
     let zxid = Zxid(store.tree.last_zxid().0 + ahead);
@@ -44,7 +43,7 @@ pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
     let pushed = ask.conn.push(|out| {
         let start = out.len();
         let result = match &decoded {
-            // A held read was checked in its place in the order: closing came behind it.
+            // A queued read was checked when it reached the core. A close that came after it does not affect it.
             _ if matches!(ask.holder, Holder::Live) && is_closing(ask.conn) => Err(Code::SessionExpired),
             Err(code) => Err(*code),
             Ok(_) => Ok(()),
@@ -75,7 +74,7 @@ pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
     book(shared, ask, asked_path(&decoded), zxid, code, bytes, now);
 }
 
-/// Queues an answer whose pieces are all made, or the error that ended it.
+/// Queues a long answer that is complete, or the error that ended it.
 pub fn answer_in_pieces(
     shared: &Shared,
     store: &Store,
@@ -108,7 +107,7 @@ fn book(shared: &Shared, ask: &Ask<'_>, path: &str, zxid: Zxid, code: Code, byte
     if code == Code::NoAuth {
         shared.note(&Event::Denied { conn: ask.conn, op: ask.op, path, code });
     }
-    // One that was held passed through the core.
+    // Only a queued read has passed through the core.
     let admitted = if matches!(ask.holder, Holder::Held(_)) { now } else { Instant::default() };
     let stages = StageTimes { received: ask.received, admitted, replied: now, ..Default::default() };
     shared.note(&Event::Answered { conn: ask.conn, op: ask.op, path, code, stages, bytes });
@@ -158,7 +157,7 @@ fn body(
         Request::RemoveWatches { path, kind } => {
             found(shared.watches.lock().remove(ask.conn.id, path, *kind))
         }
-        // Its paths are watched already: see `set_watches`.
+        // The paths of a `setWatches` are already registered: see `set_watches`.
         Request::Ping | Request::SetWatches(_) => Ok(()),
         _ => Err(Code::MarshallingError),
     }
