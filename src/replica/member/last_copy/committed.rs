@@ -18,7 +18,7 @@
 use super::warning::Refusal;
 use crate::limits::COMMIT_RECORD_MS;
 use crate::peer::{Notification, PeerState};
-use crate::types::{Instant, ServerId, Zxid};
+use crate::types::{Instant, ServerId, Zxid, mutant};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -155,7 +155,7 @@ impl Committed {
             Judgement::Refuse(Refusal { leader: offer.leader, epoch: offer.epoch, committed: self.upto });
         // The bound came from this very leader, so the leader has it. The comparison below could say otherwise: a
         // ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may name an earlier zxid.
-        if self.source == Some((offer.leader, offer.epoch)) {
+        if self.source == Some((offer.leader, offer.epoch)) || mutant::on("lacking-leader-followed") {
             return Judgement::Follow;
         }
         // A notification with another epoch belongs to an earlier election.

@@ -156,6 +156,9 @@ impl Learning {
     /// Members conclude an election independently. One may elect a candidate just before a better vote reaches that
     /// candidate, which then follows another member and never opens its quorum port.
     pub fn check_notification(&self, from: ServerId, note: &Notification) -> Result<(), RoleEnd> {
+        if mutant::on("wrong-leader-kept") {
+            return Ok(());
+        }
         // Within a round a member's vote only improves, starting from itself. A vote for another candidate is therefore
         // final, unless it is left over from an earlier round. A leader that a reconfiguration designated has no round.
         let is_current = (0..=note.election_epoch).contains(&self.vote.election_epoch);

@@ -7,7 +7,7 @@ use super::masters::Choice;
 use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES, REDIAL_LEADER_MS};
 use crate::replica::member::config::MemberConfig;
 use crate::replica::member::links::Outbox;
-use crate::types::{Instant, LinkId, ServerId};
+use crate::types::{Instant, LinkId, ServerId, mutant};
 use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -111,7 +111,9 @@ impl Uplink {
         let delay = Duration::from_millis(DIAL_FIRST_MS << self.attempts.min(16));
         let at = now + delay.min(longest_delay);
         // A follower opens its port for observers only after it has synchronized, so it is given all attempts.
-        let is_overdue = at >= self.connect_deadline || (!self.is_relayed && at >= self.redial_deadline);
+        let is_wrong_leader =
+            !self.is_relayed && at >= self.redial_deadline && !mutant::on("wrong-leader-kept");
+        let is_overdue = at >= self.connect_deadline || is_wrong_leader;
         if self.has_received || self.attempts >= DIAL_TRIES || is_overdue {
             return false;
         }
