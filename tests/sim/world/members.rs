@@ -320,8 +320,9 @@ impl World {
     pub(super) fn timer(&mut self, who: Who) {
         let now = self.now(who);
         let Some(p) = &mut self.machines[who].process else { return };
-        // A superseded timer would add a step that takes no time, and a member under load would never be busy.
-        if self.plan.shape.load.is_some() && self.heap.now() < p.timer {
+        // A superseded timer must not set a new one, or the events in the heap would multiply. It would also add a step
+        // that takes no time, so that a member under load would never be busy.
+        if self.heap.now() < p.timer {
             return;
         }
         p.timer = Time::MAX;
