@@ -62,6 +62,11 @@ pub const ALL: &[(&str, &str)] = &[
         "retry-awaits-silent-address",
         "an address that refused is tried again only after all others have failed",
     ),
+    ("wrong-leader-kept", "a member keeps dialling an elected leader that supports another member"),
+    (
+        "lacking-leader-followed",
+        "a member discards committed transactions to follow a leader that lacks them",
+    ),
     ("settled-silent", "members that have a role do not answer who looks (ZOOKEEPER-1732)"),
     ("epoch-told-unwritten", "a leader tells its epoch before it is written (ZOOKEEPER-1291)"),
     ("leads-while-establishing", "a leader serves before a quorum has its history (ZOOKEEPER-790)"),

@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * All checkers are on, and in the end every member serves the same history.
+//! * All checkers are on, and in the end every member serves the same history. [`abandoned_last_copy`] is the exception.
 
 use crate::faults::{Fault, What};
 use crate::heap::{MS, SECOND};
@@ -10,8 +10,8 @@ use crate::outcome::number;
 use crate::plan::Plan;
 use crate::runs::{report, run};
 
-/// Three or five voters with separate log directories, and only these faults.
-fn scripted(plan: &mut Plan, faults: Vec<Fault>) {
+/// Three or five voters with separate log directories and real dials, and only these faults.
+pub fn scripted(plan: &mut Plan, faults: Vec<Fault>) {
     let shape = &mut plan.shape;
     shape.voters = shape.voters.min(5);
     shape.observers = 0;
@@ -20,6 +20,7 @@ fn scripted(plan: &mut Plan, faults: Vec<Fault>) {
     shape.crowd = 0;
     shape.separate_log_dir = true;
     shape.guards_data = true;
+    shape.dials = true;
     plan.length = 40 * SECOND;
     plan.faults = Some(faults);
 }
@@ -53,6 +54,13 @@ pub fn growth(plan: &mut Plan) {
 pub fn emptied_majority(plan: &mut Plan) {
     let unheard = (3 + plan.seed % 5) * SECOND;
     scripted(plan, vec![Fault { at: 15 * SECOND, lasts: unheard, what: What::WipeMajority }]);
+}
+
+/// Every disk but one is emptied, and the member with the data starts only after the others have founded a new ensemble.
+pub fn abandoned_last_copy(plan: &mut Plan) {
+    let delay = (12 + plan.seed % 4) * SECOND;
+    scripted(plan, vec![Fault { at: 8 * SECOND, lasts: delay, what: What::LastCopyStartsLate }]);
+    plan.shape.epoch_end = None;
 }
 
 /// One member lags, another loses its log disk, and the remaining one is the last to come back.
@@ -102,6 +110,11 @@ fn a_standalone_server_grows_without_losing_its_data() {
 #[test]
 fn the_last_copy_survives_the_loss_of_all_other_disks() {
     run_each(&[emptied_majority]);
+}
+
+#[test]
+fn the_last_copy_refuses_a_new_ensemble() {
+    run_each(&[abandoned_last_copy]);
 }
 
 #[test]

@@ -18,6 +18,7 @@ mod check;
 mod clients;
 mod crowds;
 mod damaged;
+mod dialling;
 #[path = "../crash/fates.rs"]
 mod fates;
 mod faults;

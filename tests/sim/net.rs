@@ -9,6 +9,7 @@
 //! * A connection that ends has delivered a prefix of what was sent.
 
 use crate::heap::{MS, Time};
+use bytes::Bytes;
 use oxkeeper::driver::Spread;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -42,6 +43,20 @@ pub struct Pipe {
     pub held: [VecDeque<Option<Vec<u8>>>; 2],
 }
 
+/// What travels over an election connection that was dialled.
+pub struct Segment {
+    pub connection: u64,
+    pub payload: Payload,
+}
+
+pub enum Payload {
+    /// The member that dialled introduces itself.
+    Hello,
+    /// A notification or a heartbeat.
+    Frame(Bytes),
+    Close,
+}
+
 /// Who reaches whom.
 pub struct Net {
     /// Directions that are cut.
@@ -55,8 +70,10 @@ pub struct Net {
     pub mean: Time,
     /// Newest notification that waits for a cut to heal.
     pub waiting: BTreeMap<(Who, Who), Vec<u8>>,
+    /// Segments that wait for a cut to heal.
+    pub unsent: BTreeMap<(Who, Who), Vec<Segment>>,
     /// Arrival of the last notification of a direction.
-    pub last_note: BTreeMap<(Who, Who), Time>,
+    last_note: BTreeMap<(Who, Who), Time>,
     rng: Spread,
 }
 
@@ -73,6 +90,7 @@ impl Net {
             next: 0,
             mean,
             waiting: BTreeMap::new(),
+            unsent: BTreeMap::new(),
             last_note: BTreeMap::new(),
             rng: Spread::new(seed),
         }
@@ -81,6 +99,11 @@ impl Net {
     /// Does a message of `from` reach `to` now?
     pub fn reaches(&self, from: Who, to: Who, port: Port) -> bool {
         !self.cut.contains(&(from, to, port))
+    }
+
+    /// Whether both directions work, as TCP needs.
+    pub fn connects(&self, from: Who, to: Who, port: Port) -> bool {
+        self.reaches(from, to, port) && self.reaches(to, from, port)
     }
 
     /// Cuts a direction.
@@ -111,6 +134,20 @@ impl Net {
     pub fn way(&mut self, from: Who, to: Who) -> Time {
         let extra = self.slow.get(&(from, to)).copied().unwrap_or(0);
         SHORTEST + exponential(&mut self.rng, self.mean) + extra
+    }
+
+    /// Draws the arrival of a message that leaves for an election port `now`. It overtakes no earlier one.
+    pub fn note_arrival(&mut self, from: Who, to: Who, now: Time) -> Time {
+        let at = now + self.way(from, to);
+        let last = self.last_note.entry((from, to)).or_insert(0);
+        *last = at.max(*last);
+        *last
+    }
+
+    /// A number for a dial or a connection that is unique in the run.
+    pub fn next_number(&mut self) -> u64 {
+        self.next += 1;
+        self.next
     }
 
     /// A new connection.

@@ -40,6 +40,11 @@ pub struct Shape {
     pub separate_log_dir: bool,
     /// Empty members wait for silent voters, and disks refresh their marks and the committed zxid, as in a real server.
     pub guards_data: bool,
+    /// Members dial each other as production does (`world/channels.rs`, `world/dials.rs`). Otherwise any two running
+    /// members have an election connection at once, and a dial of the quorum port is a single attempt.
+    pub dials: bool,
+    /// Every member has two addresses, and the one at this position never answers. Needs `dials`.
+    pub silent_address: Option<usize>,
     /// Do reconfigurations happen?
     pub reconfigures: bool,
     pub clients: usize,
@@ -105,6 +110,8 @@ impl Shape {
             grows: false,
             separate_log_dir: false,
             guards_data: false,
+            dials: seed % 7 == 5,
+            silent_address: (seed % 28 == 26).then_some((seed / 28 % 2) as usize),
             reconfigures: rng.below(4) == 0,
             clients,
             depth: [1, 1, 4][rng.below(3) as usize],
@@ -160,6 +167,10 @@ pub struct Plan {
     pub length: Time,
     /// The schedule; `None` draws it.
     pub faults: Option<Vec<Fault>>,
+    /// When each member first starts. The times of the members that are not listed are drawn.
+    pub starts: Vec<Time>,
+    /// For how long a running member may be without service, in runs whose faults allow such a bound.
+    pub longest_outage: Option<Time>,
     /// Is the trace printed?
     pub print: bool,
     /// The only checker that is on.
@@ -185,6 +196,8 @@ impl Plan {
             },
             length: 116 * SECOND,
             faults: None,
+            starts: Vec::new(),
+            longest_outage: None,
             print: false,
             only: None,
             off: BTreeSet::new(),

@@ -10,8 +10,11 @@ use crate::crowds::{
     closed_loop, crowds, fan_out, large_close, large_session, large_tables, large_tables_and_a_lost_leader,
     long_acl, long_multi, sequence_overflow,
 };
+use crate::dialling::{
+    last_copy_sleeps_unawaited, silent_address, silent_address_and_late_leader, wrong_leader,
+};
 use crate::heap::{MS, SECOND};
-use crate::last_copy::{emptied_majority, growth, lost_log_disk, old_damage};
+use crate::last_copy::{abandoned_last_copy, emptied_majority, growth, lost_log_disk, old_damage};
 use crate::plan::Plan;
 use crate::sites::{failed_promotion, lone_survivor, two_sites};
 
@@ -284,6 +287,10 @@ pub const ALL: &[Scenario] = &[
         0,
     )
     .shaped(emptied_majority),
+    row("the member with the data sleeps in its redial back-off", "call-back-waits", &["I2", "I3", "I14"], 0)
+        .shaped(last_copy_sleeps_unawaited),
+    row("the last copy is given up for a leader that lacks it", "lacking-leader-followed", &["I2"], 0)
+        .shaped(abandoned_last_copy),
     row("nobody is elected when only a minority has data", "last-copy-unelected", &["I15"], 0)
         .shaped(emptied_majority),
     row(
@@ -346,6 +353,10 @@ pub const ALL: &[Scenario] = &[
     row("ZOOKEEPER-1805: who looks does not hear those who have a leader", "settled-unheard", &["I15"], 0),
     row("a joiner that started as an observer never votes", "joiner-keeps-observing", &["I15"], 0)
         .shaped(observer_joins_as_voter),
+    row("a silent address hides the next one", "addresses-in-turn", &["I15"], 0).shaped(silent_address),
+    row("a silent address delays the retry at another one", "retry-awaits-silent-address", &["I15"], 0)
+        .shaped(silent_address_and_late_leader),
+    row("a member dials the wrong leader for seconds", "wrong-leader-kept", &["I15"], 0).shaped(wrong_leader),
     row("the vote is for the greatest number", "vote-by-number", HISTORY, 15),
     row("a proposal is committed without a quorum", "commit-without-quorum", &["I4"], 0),
     row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 36)

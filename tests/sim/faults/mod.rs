@@ -62,6 +62,11 @@ pub enum What {
     /// All processes die, and all disks but one with the whole history are emptied. The members start in any order, and
     /// the one with the data is not heard for the length of the fault.
     WipeMajority,
+    /// All processes die, perhaps with their machines' `power`, and all disks but one are emptied. The member with the
+    /// data starts at once, and the others at the end of the fault.
+    LastCopyStartsFirst { power: bool },
+    /// The same, but the empty members start at once. The fault lasts for longer than they wait for the other one.
+    LastCopyStartsLate,
     /// The process dies and its `dataLogDir` is emptied.
     LoseLogDisk { who: Who },
     /// The process dies, and a bit flips in a record that was logged long ago.

@@ -97,10 +97,10 @@ impl World {
         assert!(self.summary.repaired > repaired, "I14: {} cuts acknowledged records off its log", id(who));
     }
 
-    /// No run lets a leader without the committed history be elected, so no member has a reason to refuse one.
+    /// A member has a reason to refuse its leader only if the others have abandoned the history.
     pub(super) fn warned(&mut self, who: Who, warning: &Warning) {
         self.say(|| format!("{} warns: {warning}", id(who)));
-        if matches!(warning, Warning::Refused(_)) {
+        if matches!(warning, Warning::Refused(_)) && !self.note_refusal(who) {
             self.must(Some(format!("{} refuses its leader: {warning}", id(who))));
         }
     }

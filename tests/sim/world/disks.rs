@@ -26,6 +26,7 @@ const LONGEST_SEARCH: u64 = 4 << 20;
 impl World {
     /// A disk operation goes to the log thread.
     pub(super) fn hand_over(&mut self, who: Who, op: DiskOp) {
+        self.guard_last_copy(who, &op);
         let page = &mut self.book.pages[who];
         match &op {
             DiskOp::Append(p) => {

@@ -79,6 +79,8 @@ impl World {
             What::Stall { who, extra } => self.machines[who].stall = extra,
             What::Wipe { who } => self.wipe(who, lasts),
             What::WipeMajority => self.wipe_majority(lasts),
+            What::LastCopyStartsFirst { power } => self.start_last_copy_first(power, lasts),
+            What::LastCopyStartsLate => self.start_last_copy_late(lasts),
             What::LoseLogDisk { who } => self.lose_log_disk(who, lasts),
             What::FlipOldRecord { who } => self.flip_old_record(who),
             What::Flip { who, log, dies } => self.flip(who, log, dies),

@@ -5,6 +5,7 @@
 //! * What arrives are bytes; the codecs of production make packets of them.
 //! * A notification that cannot leave is replaced by a newer one, as in a queue of length one.
 
+use super::dials::Purpose;
 use super::members::{Link, Process};
 use super::{Event, World};
 use crate::book::id;
@@ -35,31 +36,36 @@ impl World {
         if to >= self.machines.len() {
             return;
         }
-        match self.net.reaches(from, to, Port::Election) && self.net.reaches(to, from, Port::Election) {
-            true => self.carry_note(from, to, bytes),
-            false => drop(self.net.waiting.insert((from, to), bytes)),
+        if self.plan.shape.dials {
+            self.post(from, to, |channel| channel.post(bytes.into(), note.state));
+        } else if self.net.connects(from, to, Port::Election) {
+            self.carry_note(from, to, bytes);
+        } else {
+            self.net.waiting.insert((from, to), bytes);
         }
     }
 
     /// A heartbeat leaves. One that cannot is dropped: the next one follows soon.
     pub(super) fn heartbeat(&mut self, from: Who, to: Who, heartbeat: &Heartbeat) {
-        if self.net.reaches(from, to, Port::Election) && self.net.reaches(to, from, Port::Election) {
-            let mut bytes = Vec::new();
-            heartbeat.encode(&mut bytes);
+        let mut bytes = Vec::new();
+        heartbeat.encode(&mut bytes);
+        if self.plan.shape.dials {
+            self.post(from, to, |channel| channel.post_heartbeat(bytes.into()));
+        } else if self.net.connects(from, to, Port::Election) {
             self.carry_note(from, to, bytes);
         }
     }
 
+    /// Carries a message in a run without dials, in which any two running members are connected.
     fn carry_note(&mut self, from: Who, to: Who, bytes: Vec<u8>) {
-        let wait = self.net.way(from, to);
         if self.machines[to].process.is_none() {
+            let wait = 2 * self.net.way(from, to);
             let life = self.machines[from].life;
-            self.heap.after(2 * wait, Event::PeerLost { at: from, peer: to, life });
+            self.heap.after(wait, Event::PeerLost { at: from, peer: to, life });
             return;
         }
-        let last = self.net.last_note.entry((from, to)).or_insert(0);
-        *last = (self.heap.now() + wait).max(*last);
-        let (at, life) = (*last, self.machines[to].life);
+        let at = self.net.note_arrival(from, to, self.heap.now());
+        let life = self.machines[to].life;
         self.heap.at(at, Event::Note { from, to, life, bytes });
     }
 
@@ -83,21 +89,29 @@ impl World {
 
     /// A member dials a quorum port, or the port of a `relay`.
     pub(super) fn dial(&mut self, from: Who, link: u64, to: Who, relay: bool) {
+        if self.plan.shape.dials {
+            return self.begin_dial(from, to, Purpose::Link { link, relay });
+        }
         let (wait, life) = (2 * self.net.way(from, to), self.machines[from].life);
-        let reach = self.net.reaches(from, to, Port::Quorum) && self.net.reaches(to, from, Port::Quorum);
-        match reach {
+        match self.net.connects(from, to, Port::Quorum) {
             true => self.heap.after(wait, Event::Dialled { from, to, link, life, relay }),
             // Nobody answers: cnxTimeout.
             false => self.heap.after(5 * SECOND, Event::Refused { who: from, link, life }),
         }
     }
 
+    /// Whether a member's quorum port is open, or the port at which it is a `relay`.
+    pub(super) fn accepts_links(&self, who: Who, relay: bool) -> bool {
+        let leads = self.book.pages[who].role == oxkeeper::types::ServerRole::Leader;
+        let listens = |host: &Process| if relay { host.member.status().serves_observers } else { leads };
+        self.machines[who].process.as_ref().is_some_and(listens)
+    }
+
     /// A connection request arrives.
     pub(super) fn dialled(&mut self, from: Who, to: Who, link: u64, relay: bool) {
         let life = self.machines[from].life;
-        let leads = self.book.pages[to].role == oxkeeper::types::ServerRole::Leader;
-        let listens = |host: &&mut Process| if relay { host.member.status().serves_observers } else { leads };
-        let Some(host) = self.machines[to].process.as_mut().filter(listens) else {
+        let listens = self.accepts_links(to, relay);
+        let Some(host) = self.machines[to].process.as_mut().filter(|_| listens) else {
             let wait = self.net.way(to, from);
             self.heap.after(wait, Event::Refused { who: from, link, life });
             return;
@@ -235,8 +249,8 @@ impl World {
                 self.put(pipe, from, bytes);
             }
         }
-        if self.net.reaches(from, to, Port::Election)
-            && self.net.reaches(to, from, Port::Election)
+        self.flush_segments(from, to);
+        if self.net.connects(from, to, Port::Election)
             && let Some(bytes) = self.net.waiting.remove(&(from, to))
         {
             self.carry_note(from, to, bytes);
@@ -358,6 +372,7 @@ impl World {
 
     /// The member closes an end, behind what it sent.
     pub(super) fn hang_up(&mut self, who: Who, link: u64) {
+        self.cancel_dials(who, |dial| matches!(dial.purpose, Purpose::Link { link: own, .. } if own == link));
         let removed = self.machines[who].process.as_mut().and_then(|p| p.links.remove(&link));
         if let Some(l) = removed {
             self.end(l.pipe, who);

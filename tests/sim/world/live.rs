@@ -54,6 +54,20 @@ impl World {
         }
     }
 
+    /// Holds every running member to [`Plan::longest_outage`](crate::plan::Plan::longest_outage), to within a tick.
+    pub(super) fn check_outages(&mut self) {
+        let Some(limit) = self.plan.longest_outage else { return };
+        let now = self.heap.now();
+        for who in 0..self.machines.len() {
+            let page = &self.book.pages[who];
+            let since = &mut self.machines[who].outage_since;
+            *since = (page.up && !page.serving).then(|| since.unwrap_or(now));
+            if since.is_some_and(|since| now - since > limit) {
+                self.must(Some(format!("{} has not served for more than {} s", id(who), limit / SECOND)));
+            }
+        }
+    }
+
     /// Members of the configuration in force.
     fn core(&self) -> Vec<Who> {
         let e = self.book.leader().map_or(&self.machines[0].ensemble, |w| &self.machines[w].ensemble);

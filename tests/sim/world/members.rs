@@ -6,6 +6,8 @@
 //!   file lies on the same disk, and is not written while that fails.
 //! * Outputs are carried out in the order in which they are polled.
 
+use super::channels::Peer;
+use super::dials::Dial;
 use super::{Event, INIT_LIMIT, SYNC_LIMIT, TICK, World};
 use crate::book::{id, who as who_of};
 use crate::check::Seen;
@@ -34,6 +36,10 @@ pub struct Machine {
     /// Number of the current, or of the last, process.
     pub life: u32,
     pub process: Option<Process>,
+    /// The machine has lost power, and answers nothing until its process starts again.
+    pub is_off: bool,
+    /// The first tick at which its process was seen running without serving.
+    pub outage_since: Option<Time>,
     /// The dynamic configuration file, and the one of the next configuration.
     pub ensemble: Ensemble,
     pub next: Option<Ensemble>,
@@ -69,6 +75,9 @@ pub struct Process {
     pub busy: bool,
     pub links: BTreeMap<u64, Link>,
     pub next_link: u64,
+    /// Its election channels.
+    pub peers: BTreeMap<Who, Peer>,
+    pub dials: BTreeMap<u64, Dial>,
     /// When the earliest timer event fires.
     pub timer: Time,
     /// Units of its work that have taken their time.
@@ -95,6 +104,8 @@ impl Machine {
             disk: MemDisk::new(),
             life: 0,
             process: None,
+            is_off: false,
+            outage_since: None,
             ensemble,
             next: None,
             paused: 0,
@@ -163,6 +174,11 @@ impl World {
         Now { mono: Instant(MONO + drifted(now, drift)), wall_ms }
     }
 
+    /// The first moment of the world at which a member's monotonic clock shows `shown`.
+    pub(super) fn time_at(&self, who: Who, shown: Instant) -> Time {
+        reached(shown.0.saturating_sub(MONO), self.machines[who].drift)
+    }
+
     /// A process starts: recovery of production, then a member.
     pub(super) fn start(&mut self, who: Who) {
         if self.machines[who].process.is_some() || self.is_lost(who) {
@@ -225,6 +241,7 @@ impl World {
         let member = Member::new(config, start, now, self.watcher.clone());
         let machine = &mut self.machines[who];
         machine.life += 1;
+        machine.is_off = false;
         machine.process = Some(Process {
             shared: member.shared(),
             member,
@@ -235,6 +252,8 @@ impl World {
             busy: false,
             links: BTreeMap::new(),
             next_link: 0,
+            peers: BTreeMap::new(),
+            dials: BTreeMap::new(),
             timer: Time::MAX,
             work: 0,
             stepped: 0,
@@ -298,7 +317,9 @@ impl World {
 
     /// A process dies. `image`: the machine loses power, too.
     pub(super) fn die(&mut self, who: Who, power: bool) {
-        let Some(process) = self.machines[who].process.take() else { return };
+        let Some(mut process) = self.machines[who].process.take() else { return };
+        let peers = std::mem::take(&mut process.peers);
+        self.machines[who].is_off = power;
         if power {
             self.lose_power(who);
         }
@@ -309,6 +330,9 @@ impl World {
         self.say(|| format!("{} dies", id(who)));
         self.break_pipes(who);
         self.break_wires(who, power);
+        if self.plan.shape.dials {
+            return self.close_channels(who, peers);
+        }
         for peer in 0..self.machines.len() {
             if peer != who && self.net.reaches(who, peer, Port::Election) {
                 let (wait, life) = (self.net.way(who, peer), self.machines[peer].life);

@@ -7,14 +7,17 @@
 //! * Whatever leaves a member was seen by the checkers before it arrives anywhere.
 
 mod begin;
+mod channels;
 mod crowd;
 mod damage;
+mod dials;
 mod disks;
 mod injected;
 mod links;
 mod live;
 mod load;
 mod members;
+mod replaced_disks;
 mod sites;
 mod wires;
 
@@ -24,7 +27,7 @@ use crate::clients::Client;
 use crate::faults::{Fault, What};
 use crate::heap::{Heap, MS, SECOND, Time};
 use crate::history::{Delivered, Entry, History};
-use crate::net::{Net, Who};
+use crate::net::{Net, Segment, Who};
 use crate::outcome::Summary;
 use crate::plan::{Load, Plan};
 use members::Machine;
@@ -62,6 +65,14 @@ pub enum Event {
     Note { from: Who, to: Who, life: u32, bytes: Vec<u8> },
     /// An election connection is gone.
     PeerLost { at: Who, peer: Who, life: u32 },
+    /// Something happens to a dial. Its number is unique in the run.
+    Dial { who: Who, number: u64, event: dials::DialEvent },
+    /// The pause between two dials of an election port is over.
+    Redial { who: Who, to: Who },
+    /// A segment of an election connection arrives.
+    Segment { from: Who, to: Who, segment: Segment },
+    /// An election connection times out, unless the cut that held it up has healed.
+    Unacknowledged { who: Who, to: Who, connection: u64 },
     /// A connection to a quorum port is made, or not.
     Dialled { from: Who, to: Who, link: u64, life: u32, relay: bool },
     /// Bytes arrive at an end of a connection; `None`: it ended.
@@ -132,6 +143,8 @@ pub struct World {
     crowd: crowd::Crowd,
     load: load::LoadClients,
     promotion: Option<sites::Promoting>,
+    /// Set once the other members have abandoned the history.
+    last_copy: Option<replaced_disks::LastCopy>,
     /// The network between clients and members, and the clients' dice.
     outside: Spread,
     book: Book,
@@ -226,6 +239,7 @@ impl World {
             crowd: crowd::Crowd::default(),
             load: load::LoadClients::default(),
             promotion: None,
+            last_copy: None,
             outside: Spread::new(seed()),
             book: Book::new(members, ensemble, replica.epoch_end),
             history: History::new(replica.tree),
@@ -266,7 +280,8 @@ impl World {
     /// Runs the plan: a phase with faults, then one in which everything has to come back.
     pub fn run(mut self) -> Summary {
         for who in 0..self.machines.len() {
-            let wait = self.rng.below(300 * MS);
+            let drawn = self.rng.below(300 * MS);
+            let wait = self.plan.starts.get(who).copied().unwrap_or(drawn);
             self.heap.after(wait, Event::Start { who });
         }
         for number in 0..self.clients.len() {
@@ -285,7 +300,10 @@ impl World {
         }
         self.until(self.plan.length);
         self.finish_promotion();
-        self.live();
+        match self.last_copy {
+            Some(copy) => self.must(self.unreported(copy)),
+            None => self.live(),
+        }
         self.summary.expired = self.watcher.expired.load(Ordering::Relaxed);
         if self.plan.shape.local {
             let opens = |d: &&Delivered| matches!(d.record.txn, Txn::CreateSession { .. });
@@ -330,6 +348,10 @@ impl World {
             Event::Dialled { from, to, link, life, relay } if self.alive(from, life) => {
                 self.dialled(from, to, link, relay)
             }
+            Event::Dial { who, number, event } => self.dial_event(who, number, event),
+            Event::Redial { who, to } => self.run_channel(who, to),
+            Event::Segment { from, to, segment } => self.segment_arrives(from, to, segment),
+            Event::Unacknowledged { who, to, connection } => self.time_out_connection(who, to, connection),
             Event::Bytes { pipe, end, bytes } => self.arrive(pipe, end, bytes),
             Event::Refused { who, link, life } if self.alive(who, life) => {
                 self.link_down(who, link, "refused");
@@ -342,7 +364,7 @@ impl World {
             Event::Look { who, life } if self.alive(who, life) => self.look(who),
             Event::Step { who, life } if self.alive(who, life) => self.step(who),
             Event::Worked { who, life } if self.alive(who, life) => self.drain(who),
-            Event::Client { number } => self.client(number),
+            Event::Client { number } if self.last_copy.is_none() => self.client(number),
             Event::Crowd => self.crowd(),
             Event::Load => self.load(),
             Event::Operator => self.operate(),
@@ -355,6 +377,7 @@ impl World {
                 let oldest = self.clients.iter().filter_map(|c| c.sent.front()).map(|s| s.at).min();
                 let waits = oldest.map_or(0, |at| (self.heap.now() - at) / MS);
                 self.summary.longest_wait_ms = self.summary.longest_wait_ms.max(waits);
+                self.check_outages();
                 self.net.sweep();
                 self.heap.after(TICK, Event::Tick);
             }
@@ -366,6 +389,9 @@ impl World {
     fn home(&self, event: &Event) -> Option<Who> {
         match event {
             Event::Timer { who, .. }
+            | Event::Dial { who, .. }
+            | Event::Redial { who, .. }
+            | Event::Unacknowledged { who, .. }
             | Event::Refused { who, .. }
             | Event::Sent { who, .. }
             | Event::Work { who, .. }
@@ -373,7 +399,7 @@ impl World {
             | Event::Look { who, .. }
             | Event::Step { who, .. }
             | Event::Worked { who, .. } => Some(*who),
-            Event::Note { to, .. } => Some(*to),
+            Event::Note { to, .. } | Event::Segment { to, .. } => Some(*to),
             Event::PeerLost { at, .. } => Some(*at),
             Event::Dialled { to, .. } => Some(*to),
             Event::Bytes { pipe, end, .. } => self.net.pipes.get(pipe).map(|p| p.at(*end).0),
@@ -432,7 +458,7 @@ impl World {
     /// A member's tree went on: what it serves becomes history.
     fn deliver(&mut self, who: Who) {
         let page = &self.book.pages[who];
-        if !page.serving {
+        if !page.serving || self.last_copy.is_some() {
             return;
         }
         let Some(process) = &self.machines[who].process else { return };

@@ -1,0 +1,171 @@
+//! Election connections that production's [`Channel`] makes, in runs with [`Shape::dials`](crate::plan::Shape::dials).
+//!
+//! This is the counterpart of `net::election`, without TLS and SASL.
+//!
+//! # Invariants
+//!
+//! * Segments from one member to another arrive in order. A cut holds them back, until it heals or the sender's
+//!   connection times out.
+//! * Each end learns by itself that a connection is gone, so a connection can be half open.
+
+use super::dials::Purpose;
+use super::{Event, World};
+use crate::book::id;
+use crate::heap::MS;
+use crate::net::{Payload, Port, Segment, Who};
+use oxkeeper::limits::{ELECTION_REDIAL_MS, ELECTION_WRITE_MS};
+use oxkeeper::zab::dialling::{Channel, DialStep, Incoming};
+use std::time::Duration;
+
+/// What a process has for one other member.
+pub struct Peer {
+    channel: Channel,
+    /// The number of the connection in use.
+    connection: Option<u64>,
+}
+
+impl World {
+    fn peer(&mut self, who: Who, other: Who) -> Option<&mut Peer> {
+        let peers = &mut self.machines[who].process.as_mut()?.peers;
+        Some(peers.entry(other).or_insert_with(|| Peer {
+            channel: Channel::new(id(who), id(other), Duration::from_millis(ELECTION_REDIAL_MS)),
+            connection: None,
+        }))
+    }
+
+    /// Lets `post` queue a message in the channel from one member to another.
+    pub(super) fn post(&mut self, from: Who, to: Who, post: impl FnOnce(&mut Channel)) {
+        if let Some(peer) = self.peer(from, to) {
+            post(&mut peer.channel);
+            self.run_channel(from, to);
+        }
+    }
+
+    /// Sends what the channel has to send, and dials as it directs.
+    pub(super) fn run_channel(&mut self, who: Who, to: Who) {
+        while let Some(Peer { channel, connection: Some(connection) }) = self.peer(who, to)
+            && let Some(frame) = channel.next_frame()
+        {
+            let connection = *connection;
+            self.transmit(who, to, connection, Payload::Frame(frame));
+        }
+        let now = self.now(who).mono;
+        while let Some(peer) = self.peer(who, to) {
+            match peer.channel.poll(now) {
+                DialStep::Connect => {
+                    self.cancel_election_dials(who, to);
+                    self.begin_dial(who, to, Purpose::Election);
+                }
+                DialStep::ConnectAlso => self.begin_dial(who, to, Purpose::Election),
+                DialStep::Wait(None) => return,
+                DialStep::Wait(Some(until)) => {
+                    let at = self.time_at(who, until);
+                    return self.heap.at(at, Event::Redial { who, to });
+                }
+                DialStep::Idle => return self.cancel_election_dials(who, to),
+            }
+        }
+    }
+
+    fn cancel_election_dials(&mut self, who: Who, to: Who) {
+        self.cancel_dials(who, |dial| dial.to == to && dial.purpose == Purpose::Election);
+    }
+
+    pub(super) fn election_dial_ended(&mut self, who: Who, to: Who, is_connected: bool) {
+        self.cancel_election_dials(who, to);
+        let now = self.now(who).mono;
+        let Some(peer) = self.peer(who, to) else { return };
+        if is_connected && peer.channel.reached() {
+            self.greet(who, to);
+        } else if !is_connected && peer.channel.failed(now) {
+            self.peer_lost(who, to);
+        }
+        self.run_channel(who, to);
+    }
+
+    fn greet(&mut self, who: Who, to: Who) {
+        let connection = self.net.next_number();
+        self.transmit(who, to, connection, Payload::Hello);
+        if self.peer(who, to).is_some_and(|peer| peer.channel.keeps_dialled()) {
+            self.replace_connection(who, to, Some(connection));
+        }
+        if let Some(peer) = self.peer(who, to) {
+            peer.channel.greeted();
+        }
+    }
+
+    /// Closes the connection in use, and uses `new` from now on.
+    fn replace_connection(&mut self, who: Who, other: Who, new: Option<u64>) {
+        let Some(peer) = self.peer(who, other) else { return };
+        if new.is_some() {
+            peer.channel.connected();
+        }
+        if let Some(old) = std::mem::replace(&mut peer.connection, new) {
+            self.transmit(who, other, old, Payload::Close);
+        }
+    }
+
+    fn transmit(&mut self, from: Who, to: Who, connection: u64, payload: Payload) {
+        self.net.unsent.entry((from, to)).or_default().push(Segment { connection, payload });
+        if !self.flush_segments(from, to) {
+            self.heap.after(ELECTION_WRITE_MS * MS, Event::Unacknowledged { who: from, to, connection });
+        }
+    }
+
+    /// Lets the segments of one direction leave. Returns false if a cut holds them back.
+    pub(super) fn flush_segments(&mut self, from: Who, to: Who) -> bool {
+        if !self.net.connects(from, to, Port::Election) {
+            return false;
+        }
+        for segment in self.net.unsent.remove(&(from, to)).unwrap_or_default() {
+            let at = self.net.note_arrival(from, to, self.heap.now());
+            self.heap.at(at, Event::Segment { from, to, segment });
+        }
+        true
+    }
+
+    /// `TCP_USER_TIMEOUT` ends a connection whose segments are still held back. The other end is not informed.
+    pub(super) fn time_out_connection(&mut self, who: Who, to: Who, connection: u64) {
+        let Some(unsent) = self.net.unsent.get_mut(&(who, to)) else { return };
+        if unsent.extract_if(.., |segment| segment.connection == connection).count() > 0 {
+            self.connection_ended(who, to, connection);
+        }
+    }
+
+    pub(super) fn segment_arrives(&mut self, from: Who, to: Who, segment: Segment) {
+        let Segment { connection, payload } = segment;
+        match (payload, self.peer(to, from)) {
+            (Payload::Close, _) => self.connection_ended(to, from, connection),
+            (Payload::Hello, Some(peer)) => {
+                let kept = (peer.channel.incoming() == Incoming::Keep).then_some(connection);
+                self.replace_connection(to, from, kept);
+                self.run_channel(to, from);
+            }
+            (Payload::Frame(frame), Some(peer)) if peer.connection == Some(connection) => {
+                self.note(from, to, &frame);
+            }
+            // The kernel resets a connection that it does not know.
+            _ => self.transmit(to, from, connection, Payload::Close),
+        }
+    }
+
+    fn connection_ended(&mut self, who: Who, other: Who, connection: u64) {
+        let Some(peer) = self.peer(who, other).filter(|peer| peer.connection == Some(connection)) else {
+            return;
+        };
+        peer.connection = None;
+        peer.channel.disconnected();
+        self.say(|| format!("{} loses its election connection to {}", id(who), id(other)));
+        self.peer_lost(who, other);
+    }
+
+    /// Closes the connections of a process that has died. What a cut was holding back is lost.
+    pub(super) fn close_channels(&mut self, who: Who, peers: impl IntoIterator<Item = (Who, Peer)>) {
+        self.net.unsent.retain(|(from, _), _| *from != who);
+        for (other, peer) in peers {
+            if let Some(connection) = peer.connection {
+                self.transmit(who, other, connection, Payload::Close);
+            }
+        }
+    }
+}
