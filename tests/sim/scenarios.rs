@@ -329,9 +329,9 @@ pub const ALL: &[Scenario] = &[
         2,
     )
     .shaped(flips_in_long_logs),
-    row("a log record's checksum is not compared", "record-sum-ignored", &["I8", "I9", "I14"], 7)
+    row("a log record's checksum is not compared", "record-sum-ignored", &["I8", "I9", "I14"], 2)
         .shaped(flips_in_long_logs),
-    row("a snapshot's checksum is not compared", "snapshot-sum-ignored", &["I8", "I9", "I14"], 12)
+    row("a snapshot's checksum is not compared", "snapshot-sum-ignored", &["I8", "I9", "I14"], 15)
         .shaped(flips),
     row(
         "a failed sync is forgotten by a restart, and a power cut takes what was promised",
@@ -346,7 +346,7 @@ pub const ALL: &[Scenario] = &[
         0,
     )
     .shaped(flips_in_what_was_sent),
-    row("a disk that fails while a snapshot comes is asked for ever", "broken-disk-receives", &["I14"], 4)
+    row("a disk that fails while a snapshot comes is asked for ever", "broken-disk-receives", &["I14"], 0)
         .shaped(fails_while_a_snapshot_comes),
     // Quorums, elections, liveness.
     row("ZOOKEEPER-1732: who looks is not heard by those who have a leader", "settled-silent", &["I15"], 2),
@@ -359,7 +359,7 @@ pub const ALL: &[Scenario] = &[
     row("a member dials the wrong leader for seconds", "wrong-leader-kept", &["I15"], 0).shaped(wrong_leader),
     row("the vote is for the greatest number", "vote-by-number", HISTORY, 15),
     row("a proposal is committed without a quorum", "commit-without-quorum", &["I4"], 0),
-    row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 36)
+    row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 204)
         .shaped(is_back_before_it_is_missed),
     row("CORDS (FAST '17): a leader without a quorum leads on", "leads-without-quorum", &["I15"], 1),
     // Sessions, clients, watches.
@@ -425,8 +425,8 @@ pub const ALL: &[Scenario] = &[
     row("all parts of a multi are applied in one step", "multi-applied-at-once", &["I15"], 0)
         .shaped(long_multi),
     row("a multi-read is answered in one step", "long-read-at-once", &["I15"], 0).shaped(large_tables),
-    row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 0).shaped(small_steps),
-    row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
+    row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 6).shaped(small_steps),
+    row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 32).shaped(two_sites),
     row("a lone survivor lets its lost site vote again", "survivor-confirms", &["I3"], 0)
         .shaped(lone_survivor),
     row("a promotion that failed takes effect later", "failed-promotion-lingers", &["I3"], 0)
@@ -437,7 +437,7 @@ pub const ALL: &[Scenario] = &[
         .shaped(pipelined),
     row("a sync waits for writes that were admitted after it", "sync-after-later-proposals", &["I11"], 0)
         .shaped(pipelined),
-    row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 36),
+    row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 37),
     row(
         "ZOOKEEPER-1863: a read overtakes a write of its session on a follower",
         "learner-read-overtakes",
