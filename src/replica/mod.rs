@@ -66,7 +66,7 @@ pub use conn::{Conn, ConnStats, Outgoing, Phase, Wake};
 pub use digest_state::Divergence;
 pub use input::{Accepted, Input, Recovered, StorageState};
 pub use io::{DiskDone, DiskOp};
-pub use node::Node;
+pub use node::{BadProposal, CannotPropose, Node};
 pub use observe::{Applied, Event, Observe, Round, SessionEvent, SessionQueue, Silent, Work};
 pub use read::listing::prepare;
 pub use recovery::{DigestDifference, Rebuild};

@@ -2,7 +2,7 @@
 
 use super::last_copy::Refusal;
 use crate::peer::PeerState;
-use crate::replica::Divergence;
+use crate::replica::{BadProposal, CannotPropose, Divergence};
 use crate::types::{Generation, ServerId};
 use crate::zab::{Proposal, Vote, Window};
 use std::collections::VecDeque;
@@ -47,18 +47,16 @@ pub(super) enum RoleEnd {
     /// The protocol's learner gave up: the leader was silent, or sent a packet out of order.
     #[error("{0}")]
     LeftLeader(String),
-    /// The node could not decode a proposal, or its zxid was out of order.
-    #[error("{0}")]
-    BadProposal(String),
+    #[error(transparent)]
+    BadProposal(BadProposal),
     /// The leader lacks transactions that this member knows to be committed.
     #[error(transparent)]
     Refused(Refusal),
     /// The protocol's leader gave up: it lost its quorum, or handed over.
     #[error("{0}")]
     SteppedDown(String),
-    /// The leader's node cannot propose any more: the epoch has no zxids left, or the tree has diverged.
-    #[error("{0}")]
-    CannotPropose(&'static str),
+    #[error(transparent)]
+    CannotPropose(CannotPropose),
 }
 
 fn site_name(generation: Generation) -> &'static str {

@@ -10,10 +10,21 @@ use crate::replica::propose::Deferred;
 use crate::replica::request::{Pending, Source};
 use crate::replica::role::{RoleState, ToLeader};
 use crate::replica::session::connect;
-use crate::txn;
+use crate::txn::{self, TxnError};
 use crate::types::stages::StageTimes;
 use crate::types::{Id, LinkId, Now, ServerId, Zxid};
 use crate::zab::Proposal;
+
+/// Why a learner cannot take a proposal.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum BadProposal {
+    #[error("peer: the leader's transaction {zxid} cannot be read: {cause}")]
+    Malformed { zxid: Zxid, cause: TxnError },
+    #[error("peer: the leader's proposal {zxid} contains the transaction {contained}")]
+    Mislabelled { zxid: Zxid, contained: Zxid },
+    #[error("peer: the leader proposes {zxid} after {last}")]
+    OutOfOrder { zxid: Zxid, last: Zxid },
+}
 
 impl Node {
     /// A quorum has committed everything up to here.
@@ -96,17 +107,17 @@ impl Node {
 /// On a follower or an observer.
 impl Node {
     /// Queues a proposal of the leader until it is committed. After an error the learner must leave this leader.
-    pub fn proposed(&mut self, proposal: &Proposal, now: Now) -> Result<(), String> {
+    pub fn proposed(&mut self, proposal: &Proposal, now: Now) -> Result<(), BadProposal> {
         let Some(learner) = self.role.learner_mut() else { return Ok(()) };
         let zxid = proposal.zxid;
         let (record, unread) =
             txn::decode_lazily(&proposal.bytes, self.shared.config.portion("multi-applied-at-once"))
-                .map_err(|e| format!("peer: the leader's transaction {zxid} cannot be read: {e}"))?;
-        if record.header.zxid != zxid || zxid <= self.proposer.last() {
-            let (says, last) = (record.header.zxid, self.proposer.last());
-            return Err(format!(
-                "peer: the leader proposes {zxid} (its transaction says {says}) behind {last}"
-            ));
+                .map_err(|cause| BadProposal::Malformed { zxid, cause })?;
+        if record.header.zxid != zxid {
+            return Err(BadProposal::Mislabelled { zxid, contained: record.header.zxid });
+        }
+        if zxid <= self.proposer.last() {
+            return Err(BadProposal::OutOfOrder { zxid, last: self.proposer.last() });
         }
         let source = if learner.match_proposal(&record.header) { Source::Queued } else { Source::Elsewhere };
         self.proposer.follow(zxid);

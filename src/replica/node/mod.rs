@@ -11,6 +11,9 @@ mod ensemble;
 mod roles;
 mod scheduler;
 
+pub use ensemble::BadProposal;
+pub use roles::CannotPropose;
+
 use super::apply::{Applier, Entry};
 use super::config::ReplicaConfig;
 use super::conn::{Conn, Phase};

@@ -19,6 +19,15 @@ use crate::session::Tracker;
 use crate::tree::CONFIG_PATH;
 use crate::types::{Now, SessionId, Zxid};
 
+/// Why a leader has to step down although it has a quorum.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum CannotPropose {
+    #[error("its tree differs from its own digests")]
+    Diverged,
+    #[error("the zxid counter of its epoch is used up; a new epoch begins")]
+    EpochExhausted,
+}
+
 impl Node {
     /// Begins to lead `epoch`, after a quorum has acknowledged this node's history. Clients are served at once.
     ///
@@ -138,12 +147,12 @@ impl Node {
     }
 
     /// Why this leader must step down, if it must.
-    pub fn step_down(&self) -> Option<&'static str> {
+    pub fn step_down(&self) -> Option<CannotPropose> {
         let leader = self.role.leader()?;
         if self.divergence().is_some() {
-            Some("its tree differs from its own digests")
+            Some(CannotPropose::Diverged)
         } else if leader.is_exhausted() {
-            Some("the zxid counter of its epoch is used up; a new epoch begins")
+            Some(CannotPropose::EpochExhausted)
         } else {
             None
         }

@@ -171,7 +171,7 @@ fn proposals_out_of_order_or_unreadable_end_the_role() {
     let node = &mut e.members[1].node;
     let good = transaction(SessionId(1), 1, Zxid::new(1, 5));
     assert!(node.proposed(&good, now).is_ok());
-    assert!(node.proposed(&good, now).unwrap_err().starts_with("peer: "));
+    assert!(matches!(node.proposed(&good, now), Err(BadProposal::OutOfOrder { .. })));
     let lying = Proposal { zxid: Zxid::new(1, 6), ..good.clone() };
     assert!(node.proposed(&lying, now).is_err());
     let torn = Proposal { zxid: Zxid::new(1, 6), bytes: good.bytes.slice(..20) };

@@ -88,7 +88,7 @@ fn the_last_zxid_of_an_epoch_is_not_handed_out() {
     w.send(&conn, 1, OpCode::Create, &create("/a", 0));
     w.node.forwarded(LINK, forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]), vec![], w.now);
     assert!(made(&mut w).is_empty());
-    assert!(w.node.step_down().unwrap().contains("epoch"));
+    assert_eq!(w.node.step_down(), Some(CannotPropose::EpochExhausted));
     assert_eq!(conn.in_flight(), 0);
 }
 
