@@ -436,15 +436,42 @@ pub const AUDIT_QUEUE: usize = 4 << 20;
 /// Records that one write of an audit file covers, bytes: bounds the memory of a batch.
 pub const AUDIT_BATCH: usize = 1 << 20;
 
-/// Longest line of an audit file that is read, bytes: three ACLs, each as large as a request may
+/// Longest line of an audit file that is read, bytes. Earlier releases wrote whole ACLs: three, each as large as a request may
 /// make them, with every character escaped are shorter.
 pub const AUDIT_LINE: usize = 128 << 20;
 
 /// Problems of one audit file that are named; a file with more is not worth more lines.
 pub const AUDIT_PROBLEMS: usize = 100;
 
-/// Bytes at the end of the audit files that are searched for records of one znode: tens of thousands of records.
-pub const AUDIT_SEARCHED: usize = 8 << 20;
+/// Bytes at the end of the audit files that the console searches for records of one znode: tens of thousands of records.
+pub const AUDIT_SEARCHED: u64 = 8 << 20;
+
+/// Bytes of a path in an audit record. Applications stay far below it; a longer path is identified by its hash.
+pub const AUDIT_PATH: usize = 4 << 10;
+
+/// Bytes of one ACL in an audit record: a few hundred entries.
+pub const AUDIT_ACL: usize = 16 << 10;
+
+/// Bytes of any other text in an audit record: room for the subject of a certificate.
+pub const AUDIT_TEXT: usize = 1 << 10;
+
+/// Bytes of a digest user's name in an audit record. Any client can choose one, and each part of a multi repeats it.
+pub const AUDIT_DIGEST_NAME: usize = 128;
+
+/// Bytes of digest identities after which an audit record names no further one: about a dozen ordinary names.
+pub const AUDIT_DIGEST_NAMES: usize = 256;
+
+/// The same for identities that the server has verified.
+pub const AUDIT_PROVEN_NAMES: usize = 2 << 10;
+
+/// Parts of a multi in one record of a write request, and refused parts of a multi-read that get their own records.
+pub const AUDITED_PARTS_PER_RECORD: usize = 100;
+
+/// A user with at most one in this many bytes of an audit file is not regarded as the cause of a flood.
+pub const AUDIT_LIGHT_USER: u64 = 16;
+
+/// How long an administrative action waits for its audit record to reach the disk before it is refused, ms.
+pub const AUDIT_WAIT_MS: u64 = 20_000;
 
 // The rescue socket.
 

@@ -11,10 +11,13 @@
 //!   every copy of the last link can make a new chain: the server's own log holds links too.
 
 use std::fmt;
+use std::io::{self, BufRead as _, BufReader, Read};
 
 use sha2::{Digest as _, Sha256};
 
+use super::fields::Fields;
 use super::layout::Layout;
+use crate::limits::AUDIT_LINE;
 
 /// Where a chain stands: the number of a record, and its hash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -97,22 +100,24 @@ pub struct Line<'a> {
     /// What the line says of itself.
     pub link: Link,
     front: &'a str,
-    layout: Layout,
 }
 
 impl<'a> Line<'a> {
     /// Takes a line apart; none if it does not end with a chain field, or is no text.
     pub fn parse(line: &'a [u8]) -> Option<Line<'a>> {
         let line = std::str::from_utf8(line).ok()?;
-        [Layout::Java, Layout::Mrs, Layout::Json].into_iter().find_map(|layout| {
-            let (before, behind) = field(layout);
-            let inner = line.strip_suffix(behind)?;
-            let at = inner.rfind(before)?;
-            let text = inner.get(at + before.len()..)?;
-            let link = Link::parse(text)?;
-            let front = inner.get(..inner.len().checked_sub(64)?)?;
-            Some(Line { record: inner.get(..at)?, link, front, layout })
-        })
+        // The end of the line has a fixed form, so only that is looked at.
+        let json = line.strip_suffix(field(Layout::Json).1);
+        let inner = json.unwrap_or(line);
+        let front = inner.get(..inner.len().checked_sub(64)?)?;
+        let before_link = front.strip_suffix(':')?.trim_end_matches(|c: char| c.is_ascii_digit());
+        let link = Link::parse(inner.get(before_link.len()..)?)?;
+        let without_field = |layout| before_link.strip_suffix(field(layout).0);
+        let record = match json {
+            Some(_) => without_field(Layout::Json)?,
+            None => without_field(Layout::Java).or_else(|| without_field(Layout::Mrs))?,
+        };
+        Some(Line { record, link, front })
     }
 
     /// What its link must be if it follows `last`.
@@ -125,24 +130,24 @@ impl<'a> Line<'a> {
         self.behind(last) == self.link
     }
 
-    /// The value of a field that only the server's own records have.
+    /// The value of a field, still escaped.
     pub fn value(&self, key: &str) -> Option<&'a str> {
-        let separator = match self.layout {
-            Layout::Java => '\t',
-            Layout::Mrs => '?',
-            Layout::Json => {
-                let name = format!("\"{key}\":\"");
-                let at = self.record.find(&name)?;
-                return self.record.get(at + name.len()..)?.split('"').next();
-            }
-        };
-        // Time and level stand in front of the first field.
-        let of = |part: &'a str| {
-            let part = part.rsplit_once(['|', ' ']).map_or(part, |(_, field)| field);
-            part.strip_prefix(key)?.strip_prefix('=')
-        };
-        self.record.split(separator).find_map(of)
+        Fields::of(self.record).value(key)
     }
+}
+
+/// Calls `visit` with each line of `input`, without its line end. Memory is bounded by [`AUDIT_LINE`].
+pub(super) fn for_each_line(
+    input: impl Read,
+    mut visit: impl FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut input = BufReader::with_capacity(1 << 18, input);
+    let mut line = Vec::new();
+    while input.by_ref().take(AUDIT_LINE as u64).read_until(b'\n', &mut line)? > 0 {
+        visit(line.strip_suffix(b"\n").unwrap_or(&line))?;
+        line.clear();
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! The files of the audit log: chained, rotated, and repaired after a crash.
 //!
 //! The newest is `path`, older ones are `path.1`, `path.2`, … The file `path.head` holds the
-//! last link, so that a cut at the end is noticed.
+//! last link, so that a cut at the end is noticed. `path.kept` is a second chain of the same form, for
+//! records that a flood would have pushed out (see `retention`).
 //!
 //! # Invariants
 //!
@@ -20,12 +21,17 @@ use std::path::{Path, PathBuf};
 use tracing::{error, info, warn};
 
 use super::chain::{Line, Link, append};
+use super::fields::Fields;
 use super::layout::Layout;
+use super::retention::{Claim, Flood, Usage};
 use super::scan::{Scan, fragment, scan};
 use crate::error::Code;
 use crate::limits::{AUDIT_BATCH, AUDIT_LINE};
 use crate::os::clock;
 use crate::types::decision::{Decision, Operation, Who};
+
+/// About the bytes that the chain adds to a record.
+const CHAIN_FIELD: usize = 96;
 
 /// Where the files are and how large they become.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +59,21 @@ pub struct Files {
     last: Link,
     /// Numbers of records that are gone, to be told by the next one.
     gone: Option<(u64, u64)>,
+    retention: Retention,
+}
+
+/// What happens to the oldest file at a rotation.
+#[derive(Debug)]
+enum Retention {
+    /// It is removed.
+    Plain,
+    /// If there is a flood, the other records are moved to the second chain first.
+    Fair {
+        /// Of the newest file, since it was opened.
+        usage: Usage,
+        /// Opened by the first flood.
+        kept: Option<Box<Files>>,
+    },
 }
 
 impl Files {
@@ -62,10 +83,15 @@ impl Files {
     ///
     /// A file cannot be read or written: the text names it.
     pub fn open(config: FilesConfig) -> io::Result<Files> {
+        Files::open_with(config, Retention::Fair { usage: Usage::default(), kept: None })
+    }
+
+    fn open_with(config: FilesConfig, retention: Retention) -> io::Result<Files> {
         let named = |path: &Path, e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
         let head_path = head_path(&config.path);
         let head = create(&head_path).map_err(|e| named(&head_path, e))?;
-        let mut files = Files { config, file: None, head, size: 0, fresh: 0, last: Link::START, gone: None };
+        let mut files =
+            Files { config, file: None, head, size: 0, fresh: 0, last: Link::START, gone: None, retention };
         files.resume().map_err(|e| named(&files.config.path, e))?;
         Ok(files)
     }
@@ -88,7 +114,8 @@ impl Files {
             let (mut out, mut last, mut taken) = (Vec::new(), self.last, 0);
             for record in records.iter() {
                 let (before, at) = (out.len(), last);
-                append(&mut out, self.config.layout, record, &mut last);
+                // A kept record may have been written before `audit.layout` was changed.
+                append(&mut out, Fields::of(record).layout(), record, &mut last);
                 let full = self.size + out.len() as u64 > self.config.max_bytes;
                 let alone = taken == 0 && self.holds_only_its_head();
                 if full && !alone {
@@ -106,7 +133,11 @@ impl Files {
                 continue;
             }
             self.write(&out, last)?;
-            records.drain(..taken);
+            for record in records.drain(..taken) {
+                if let Retention::Fair { usage, .. } = &mut self.retention {
+                    usage.count(&record);
+                }
+            }
         }
         Ok(())
     }
@@ -249,6 +280,7 @@ impl Files {
     fn begin(&mut self) -> io::Result<()> {
         let path = self.config.path.clone();
         if path.try_exists()? {
+            self.keep_bystanders();
             for n in (1..self.config.keep).rev() {
                 let _ = rename(numbered(&path, n), numbered(&path, n + 1)); // not every number exists
             }
@@ -264,13 +296,85 @@ impl Files {
         self.size = 0;
         self.file = Some(file);
         let previous = self.last.to_string();
-        let begun = self.own(Operation::AuditFile, &[("previous", &previous)]);
+        let usage = match &mut self.retention {
+            Retention::Fair { usage, .. } => Some(std::mem::take(usage).summary()),
+            Retention::Plain => None,
+        };
+        let mut extra = vec![("previous", previous.as_str())];
+        extra.extend(usage.as_deref().map(|usage| ("usage", usage)));
+        let begun = self.own(Operation::AuditFile, &extra);
         if begun.is_err() {
             self.file = None;
             remove_file(&path)?; // else the next try would take it for an older one
         }
         self.fresh = self.size;
         begun.and_then(|()| self.tell_gone())
+    }
+
+    /// Called before a rotation removes the oldest file. A failure does not stop the rotation, because removing that file
+    /// may be the only way to make room on the disk.
+    fn keep_bystanders(&mut self) {
+        let Retention::Fair { usage, kept } = &mut self.retention else { return };
+        let config = &self.config;
+        let oldest = of_age(&config.path, config.keep);
+        if !oldest.exists() {
+            return;
+        }
+        let mut usage = usage.clone();
+        for age in 0..config.keep {
+            usage.add_summary_in(&of_age(&config.path, age));
+        }
+        let Some(flood) = usage.flood() else { return };
+        let opened = kept.take().map_or_else(
+            || {
+                let config =
+                    FilesConfig { path: kept_path(&config.path), keep: config.keep.div_ceil(2), ..*config };
+                Files::open_with(config, Retention::Plain).map(Box::new)
+            },
+            Ok,
+        );
+        let address = flood.address.as_deref();
+        match opened.and_then(|files| kept.insert(files).copy_from(&oldest, &flood)) {
+            Ok(records) => {
+                info!(
+                    address,
+                    records,
+                    "one client fills the audit files; records of others were moved to the kept files"
+                );
+            }
+            Err(e) => error!(
+                address,
+                "disk: one client fills the audit files, and the records of others cannot be kept: {e}; check the disk"
+            ),
+        }
+    }
+
+    /// Appends the records of `file` that are not part of `flood`, and syncs them. Returns their number.
+    fn copy_from(&mut self, file: &Path, flood: &Flood) -> io::Result<u64> {
+        let mut batch = VecDeque::new();
+        let mut batch_bytes = 0;
+        let mut copied = 0;
+        let damaged = flood.select(file, |record, claim| {
+            // Light users get only the first half of a file. So a flood under ever new names cannot rotate these files.
+            if claim == Claim::LightUser && self.size + batch_bytes > self.config.max_bytes / 2 {
+                return Ok(());
+            }
+            batch.push_back(record.to_owned());
+            batch_bytes += (record.len() + CHAIN_FIELD) as u64;
+            copied += 1;
+            if batch_bytes >= AUDIT_BATCH as u64 {
+                batch_bytes = 0;
+                self.append(&mut batch)?;
+            }
+            Ok(())
+        })?;
+        self.append(&mut batch)?;
+        if damaged > 0 {
+            // The copies get new hashes, which must not make a changed record look sound.
+            self.own(Operation::AuditLost, &[("count", &damaged.to_string()), ("why", "damaged")])?;
+        }
+        self.sync()?;
+        Ok(copied)
     }
 }
 
@@ -313,8 +417,18 @@ fn options() -> OpenOptions {
 }
 
 /// `path.N`.
-pub(super) fn numbered(path: &Path, n: u32) -> PathBuf {
+fn numbered(path: &Path, n: u32) -> PathBuf {
     with_suffix(path, &n.to_string())
+}
+
+/// The file that was the newest `age` rotations ago.
+pub(super) fn of_age(path: &Path, age: u32) -> PathBuf {
+    if age == 0 { path.to_owned() } else { numbered(path, age) }
+}
+
+/// `path.kept`: the newest file of the second chain.
+pub(super) fn kept_path(path: &Path) -> PathBuf {
+    with_suffix(path, "kept")
 }
 
 /// `path.head`: the last link that was written.

@@ -13,7 +13,8 @@ fn config(folder: &Path, layout: Layout, max_bytes: u64) -> FilesConfig {
 fn record(layout: Layout, n: usize) -> String {
     match layout {
         Layout::Json => format!("{{\"n\":\"{n}\"}}"),
-        _ => format!("operation=create{}n={n}", if layout == Layout::Mrs { '?' } else { '\t' }),
+        Layout::Java => format!("operation=create\tn={n}"),
+        Layout::Mrs => format!("1970-01-01 00:00:00,000 | INFO  | audit | operation=create?n={n}"),
     }
 }
 
@@ -163,4 +164,67 @@ fn a_record_of_the_longest_lists_is_read_back() {
     let mut files = Files::open(config(home.path(), Layout::Json, 1 << 30)).expect("opened");
     files.append(&mut [Layout::Json.line(&decision)].into()).expect("written");
     assert_eq!(sound(home.path()).records, 2);
+}
+
+/// Writes `count` records of a client into files of 10 kB, of which four are kept.
+fn write_as(folder: &Path, layout: Layout, address: Option<u8>, user: &str, count: usize) {
+    let mut files = Files::open(FilesConfig { keep: 3, ..config(folder, layout, 10_000) }).expect("opened");
+    for n in 0..count {
+        let user = user.replace('#', &n.to_string());
+        let who =
+            Who { user: Some(&user), address: address.map(|host| [10, 0, 0, host].into()), ..Who::default() };
+        let line = layout.line(&Decision::new(who, Operation::Delete, Code::Ok, 0).at(&format!("/{user}")));
+        files.append(&mut VecDeque::from([line])).expect("written");
+    }
+}
+
+fn records_of(folder: &Path, user: &str) -> usize {
+    let found =
+        crate::audit::records::of_znode_in_all_files(&folder.join("audit.log"), &format!("/{user}"), 1000);
+    found.expect("read").newest.len()
+}
+
+#[test]
+fn a_flood_pushes_out_only_its_own_records() {
+    // One name, a new name for each record, and deletions by the server, which have no address.
+    for (address, flood) in [(Some(2), "flood"), (Some(2), "flood#"), (None, "flood")] {
+        for layout in [Layout::Java, Layout::Mrs, Layout::Json] {
+            let home = tempfile::tempdir().expect("a directory");
+            write_as(home.path(), Layout::Java, Some(1), "bystander", 30);
+            for _restart in 0..3 {
+                write_as(home.path(), layout, address, flood, 200);
+            }
+            let case = format!("{layout:?}, {flood} from {address:?}");
+            assert_eq!(records_of(home.path(), "bystander"), 30, "{case}");
+            assert!(records_of(home.path(), "flood") < 250, "{case}");
+            let report = sound(home.path());
+            assert_eq!(report.files, 5, "{case}");
+            assert!(report.coverage[0].earlier_records > 300, "{case}");
+        }
+    }
+}
+
+#[test]
+fn without_a_flood_rotation_removes_the_oldest_file() {
+    let home = tempfile::tempdir().expect("a directory");
+    let config = FilesConfig { keep: 3, ..config(home.path(), Layout::Java, 10_000) };
+    let line = |n: usize| {
+        let who = Who { address: Some([10, 0, 0, (n % 3) as u8].into()), ..Who::default() };
+        Layout::Java.line(&Decision::new(who, Operation::Delete, Code::Ok, 0).at("/a"))
+    };
+    Files::open(config).expect("opened").append(&mut (0..600).map(line).collect()).expect("written");
+    let report = sound(home.path());
+    assert_eq!((report.files, report.coverage.len()), (4, 1));
+}
+
+#[test]
+fn keeping_a_changed_record_does_not_hide_the_change() {
+    let home = tempfile::tempdir().expect("a directory");
+    write_as(home.path(), Layout::Java, Some(1), "bystander", 3);
+    let path = home.path().join("audit.log");
+    fs::write(&path, fs::read_to_string(&path).expect("text").replacen("bystander", "scapegoat", 1))
+        .expect("written");
+    write_as(home.path(), Layout::Java, Some(2), "flood", 400);
+    let kept = fs::read_to_string(kept_path(&path)).expect("text");
+    assert!(kept.contains("operation=auditLost\tcount=1\twhy=damaged"), "{kept}");
 }

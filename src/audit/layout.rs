@@ -103,16 +103,17 @@ pub(super) fn push_entry(text: &mut String, entry: &Acl) {
     text.extend(given.map(|(_, letter)| letter));
 }
 
-/// An id as it may be shown: passwords can be guessed from the hash of a digest.
+/// An id as it may be shown. Passwords can be guessed from the hash of a digest, and users often write
+/// `auth:<user>:<password>` in an ACL although the server ignores the id of that scheme.
 pub(super) fn shown_id<'a>(scheme: &str, id: &'a str) -> std::borrow::Cow<'a, str> {
     match id.split_once(':') {
-        Some((user, _)) if scheme == "digest" => format!("{user}:x").into(),
+        Some((user, _)) if matches!(scheme, "digest" | "auth") => format!("{user}:x").into(),
         _ => id.into(),
     }
 }
 
 /// A value as it stands between separators.
-pub(super) fn push_escaped(line: &mut String, value: &str, separator: char) {
+fn push_escaped(line: &mut String, value: &str, separator: char) {
     for c in value.chars() {
         if c == separator || is_control(c) {
             let _ = write!(line, "\\u{:04x}", c as u32);
@@ -120,6 +121,13 @@ pub(super) fn push_escaped(line: &mut String, value: &str, separator: char) {
             line.push(c);
         }
     }
+}
+
+/// `value` with its control characters and `separator` escaped.
+pub fn escaped(value: &str, separator: char) -> String {
+    let mut text = String::with_capacity(value.len());
+    push_escaped(&mut text, value, separator);
+    text
 }
 
 /// A line of fields between separators.
@@ -181,6 +189,9 @@ impl Fields {
                 self.put("principal", principal);
             }
             decision.extra.iter().for_each(|(key, value)| self.put(key, value));
+            for part in decision.parts {
+                self.put("part", &format!("{} {}", part.operation.record_name(), part.path));
+            }
         }
         self.put("result", result(decision.outcome));
         self.line

@@ -141,3 +141,12 @@ fn acl_entries_follow_each_other_without_separators() {
     let decision = Decision { acl: Some(&acl), ..Decision::new(who(1), Operation::SetAcl, Code::Ok, 0) };
     assert!(Layout::Java.event(&decision).contains("\tacl=ip:10.0.0.0/8:rasasl:a@B:cdrwa\t"));
 }
+
+#[test]
+fn a_password_in_an_auth_entry_is_not_recorded() {
+    let acl = [Acl { perms: perms::ALL, id: Id::new("auth", "bob:secret") }];
+    let decision = Decision { acl: Some(&acl), ..Decision::new(who(1), Operation::SetAcl, Code::Ok, 0) };
+    for layout in [Layout::Java, Layout::Mrs, Layout::Json] {
+        assert!(layout.event(&decision).contains("auth:bob:x:cdrwa"), "{layout:?}");
+    }
+}

@@ -6,8 +6,11 @@
 //! | module | |
 //! |---|---|
 //! | [`layout`], `json` | a record as a line |
+//! | [`shorten`] | limits on the text that a client puts into a record |
+//! | `fields` | a line, read back |
 //! | [`chain`] | the hash chain through the lines of files |
 //! | [`files`] | the files: chained, rotated, repaired |
+//! | `retention` | which records are kept when one client fills the files |
 //! | [`queue`], [`trail`] | on the way to the thread that writes them |
 //! | [`scan`], [`verify`] | what `oxkeeper audit verify` finds |
 //! | [`records`] | the records of one znode |
@@ -18,12 +21,15 @@
 //! * A record never holds data, passwords or tokens, and no peer can forge one.
 
 pub mod chain;
+mod fields;
 pub mod files;
 mod json;
 pub mod layout;
 pub mod queue;
 pub mod records;
+mod retention;
 pub mod scan;
+pub mod shorten;
 pub mod trail;
 pub mod verify;
 

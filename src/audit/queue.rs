@@ -64,12 +64,22 @@ impl Queue {
 
     /// Takes a record; its place, `None` if it is lost.
     pub fn push(&self, record: String) -> Option<u64> {
+        self.insert(record, false)
+    }
+
+    /// Like [`Queue::push`], but the record is kept even if the queue is full and the file cannot be written. The caller
+    /// bounds the number of such records: no request is accepted in that state.
+    pub fn push_awaited(&self, record: String) -> Option<u64> {
+        self.insert(record, true)
+    }
+
+    fn insert(&self, record: String, may_exceed: bool) -> Option<u64> {
         let mut state = self.state.lock();
         let fits = |state: &State| state.bytes == 0 || state.bytes + record.len() <= AUDIT_QUEUE;
         while self.when_full == WhenFull::Block && !fits(&state) && !state.stuck && !state.closed {
             self.emptied.wait(&mut state);
         }
-        if !fits(&state) || state.closed {
+        if !(may_exceed || fits(&state)) || state.closed {
             state.lost += 1;
             return None;
         }
@@ -167,5 +177,6 @@ mod tests {
         queue.stuck(true);
         assert_eq!(queue.push("x".repeat(AUDIT_QUEUE)), Some(3));
         assert_eq!(queue.push("y".into()), None);
+        assert_eq!(queue.push_awaited("y".into()), Some(4));
     }
 }

@@ -1,118 +1,191 @@
-//! What audit files tell of one znode, the newest records first.
+//! Finds the records of one znode in audit files, the newest first.
 //!
-//! # Invariants
-//!
-//! * Of the newest files the last [`AUDIT_SEARCHED`] bytes are read. What stands before them may be missing, and then that
-//!   is said.
-//! * Lines that are no records are passed over: `oxkeeper audit verify` judges files.
+//! Lines that are not records are skipped: checking the files is the job of `oxkeeper audit verify`.
 
+use std::collections::VecDeque;
 use std::fs::File;
-use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 use serde_json::Value;
 
-use super::chain::Line;
-use super::files::numbered;
-use super::layout::push_escaped;
+use super::chain::{Line, for_each_line};
+use super::fields::Fields;
+use super::files::{kept_path, of_age};
+use super::layout::{Layout, escaped};
+use super::shorten;
 use crate::limits::AUDIT_SEARCHED;
 use crate::types::decision::{Recorded, RecordsOfZnode};
 
-/// Looks for at most so many records of a znode in `file` and the older ones beside it.
+/// Up to `most` records of a znode from the last [`AUDIT_SEARCHED`] bytes of the files.
 ///
 /// # Errors
 ///
-/// The newest file cannot be read.
+/// A file cannot be read.
 pub fn of_znode(file: &Path, znode: &str, most: usize) -> io::Result<RecordsOfZnode> {
-    let escaped = ['\t', '?'].map(|separator| {
-        let mut escaped = String::new();
-        push_escaped(&mut escaped, znode, separator);
-        escaped
-    });
-    let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", file.display()));
-    let mut found = RecordsOfZnode::default();
-    let mut left = AUDIT_SEARCHED;
-    let mut bytes = last_bytes(file, left).map_err(named)?;
-    for age in 1.. {
-        for line in bytes.rsplit(|byte| *byte == b'\n') {
-            let Some(line) = Line::parse(line) else { continue };
-            let Some(record) = read(line.record, znode, &escaped) else { continue };
-            if found.newest.len() == most {
-                found.cut = true;
-                return Ok(found);
+    Search::new(znode, most, AUDIT_SEARCHED).run(file)
+}
+
+/// Up to `most` records of a znode from `file`, the older files and the kept files.
+///
+/// # Errors
+///
+/// A file cannot be read.
+pub fn of_znode_in_all_files(file: &Path, znode: &str, most: usize) -> io::Result<RecordsOfZnode> {
+    Search::new(znode, most, u64::MAX).run(file)
+}
+
+struct Search {
+    znode: Znode,
+    most: usize,
+    /// Bytes that may still be read.
+    budget: u64,
+    found: RecordsOfZnode,
+}
+
+impl Search {
+    fn new(znode: &str, most: usize, budget: u64) -> Search {
+        Search { znode: Znode::new(znode), most, budget, found: RecordsOfZnode::default() }
+    }
+
+    fn run(mut self, newest: &Path) -> io::Result<RecordsOfZnode> {
+        for chain in [newest, &kept_path(newest)] {
+            for path in (0..).map(|age| of_age(chain, age)) {
+                match File::open(&path).and_then(|file| self.search(file)) {
+                    Ok(()) if self.found.cut => return Ok(self.found),
+                    Ok(()) => {}
+                    Err(e) if e.kind() == ErrorKind::NotFound && path != newest => break,
+                    Err(e) => return Err(io::Error::new(e.kind(), format!("{}: {e}", path.display()))),
+                }
             }
-            found.newest.push(record);
         }
-        left = left.saturating_sub(bytes.len());
-        if left == 0 {
-            found.cut = true;
-            break;
+        Ok(self.found)
+    }
+
+    fn search(&mut self, mut file: File) -> io::Result<()> {
+        let size = file.metadata()?.len();
+        let length = size.min(self.budget);
+        self.budget -= length;
+        self.found.cut |= length < size;
+        file.seek(SeekFrom::Start(size - length))?;
+        let room = self.most - self.found.newest.len();
+        let mut matches = VecDeque::new();
+        for_each_line(file.take(length), |line| {
+            matches.extend(self.znode.record_in(line));
+            if matches.len() > room {
+                matches.pop_front();
+                self.found.cut = true;
+            }
+            Ok(())
+        })?;
+        self.found.newest.extend(matches.into_iter().rev());
+        Ok(())
+    }
+}
+
+/// The ways in which records spell one path.
+struct Znode {
+    /// The whole path, as earlier releases record it, and the shortened one.
+    plain: [String; 2],
+    java: [String; 2],
+    mrs: [String; 2],
+    /// A start of the path that is the same in all spellings. Lines without it need not be parsed.
+    start: String,
+}
+
+impl Znode {
+    fn new(path: &str) -> Znode {
+        let plain = [path.to_owned(), shorten::path(path).into_owned()];
+        let spelled = |separator| plain.each_ref().map(|path| escaped(path, separator));
+        let is_never_escaped = |c: &char| c.is_ascii_alphanumeric() || "/._-".contains(*c);
+        let start = path.chars().take_while(is_never_escaped).take(200).collect();
+        Znode { java: spelled('\t'), mrs: spelled('?'), plain, start }
+    }
+
+    fn record_in(&self, line: &[u8]) -> Option<Recorded> {
+        let record = Line::parse(line)?.record;
+        if !record.contains(&self.start) {
+            return None;
         }
-        let Ok(older) = last_bytes(&numbered(file, age), left) else { break };
-        bytes = older;
+        let fields = Fields::of(record);
+        match fields.layout() {
+            Layout::Java => text_record(fields, &self.java),
+            Layout::Mrs => text_record(fields, &self.mrs),
+            Layout::Json => json_record(record, &self.plain),
+        }
     }
-    Ok(found)
 }
 
-/// The last bytes of a file, at most so many.
-fn last_bytes(path: &Path, most: usize) -> io::Result<Vec<u8>> {
-    let file = File::open(path)?;
-    let size = file.metadata()?.len();
-    let from = size.saturating_sub(most as u64);
-    let mut bytes = vec![0; usize::try_from(size - from).unwrap_or(most)];
-    file.read_exact_at(&mut bytes, from)?;
-    Ok(bytes)
+fn text_record(fields: Fields<'_>, spellings: &[String]) -> Option<Recorded> {
+    let is_wanted = |path: &str| spellings.iter().any(|spelling| spelling == path);
+    let parts = fields.pairs().filter(|(key, _)| *key == "part").filter_map(|(_, part)| part.split_once(' '));
+    let requested = match fields.value("znode") {
+        Some(path) if is_wanted(path) => fields.value("request").into_iter().collect(),
+        _ => Some(operations_on(parts, is_wanted)).filter(|operations| !operations.is_empty())?,
+    };
+    let value = |key| fields.value(key).unwrap_or_default();
+    Some(printable(
+        &fields.time()?,
+        value("user"),
+        value("ip"),
+        value("operation"),
+        &requested,
+        value("result"),
+    ))
 }
 
-/// A record without its chain field, if it is one of this znode; `escaped` is its path between tabs and between
-/// question marks.
-fn read(record: &str, znode: &str, escaped: &[String; 2]) -> Option<Recorded> {
-    if record.starts_with('{') {
-        return read_json(&format!("{record}}}"), znode);
+fn json_record(record: &str, spellings: &[String]) -> Option<Recorded> {
+    let is_wanted = |path: &str| spellings.iter().any(|spelling| spelling == path);
+    let record: Value = serde_json::from_str(&format!("{record}}}")).ok()?;
+    let parts = record["parts"].as_array().into_iter().flatten();
+    let parts = parts.filter_map(|part| part["operation"].as_str().zip(part["znode"].as_str()));
+    let requested = match record["znode"].as_str() {
+        Some(path) if is_wanted(path) => record["request"].as_str().into_iter().collect(),
+        _ => Some(operations_on(parts, is_wanted)).filter(|operations| !operations.is_empty())?,
+    };
+    let value = |key: &str| record[key].as_str().unwrap_or_default();
+    let who = record["principal"].as_str().unwrap_or(value("user"));
+    Some(printable(value("time"), who, value("ip"), value("operation"), &requested, value("result")))
+}
+
+/// What the parts of a multi do to the wanted znode, each operation once.
+fn operations_on<'a>(
+    parts: impl Iterator<Item = (&'a str, &'a str)>,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Vec<&'a str> {
+    let mut operations = Vec::new();
+    for (operation, path) in parts {
+        if is_wanted(path) && !operations.contains(&operation) {
+            operations.push(operation);
+        }
     }
-    let [between_tabs, between_marks] = escaped;
-    let (head, fields, separator, wanted) = match record.split_once(" audit.Slf4jAuditLogger: ") {
-        Some((head, fields)) => (head, fields, '\t', between_tabs),
-        None => record.split_once(" | audit | ").map(|(head, fields)| (head, fields, '?', between_marks))?,
-    };
-    let value =
-        |key: &str| fields.split(separator).find_map(|field| field.strip_prefix(key)?.strip_prefix('='));
-    let of = |key: &str| value(key).unwrap_or_default().to_owned();
-    (value("znode")? == wanted).then(|| Recorded {
-        // 2026-12-21 20:55:00,619
-        time: head.chars().take(23).collect(),
-        who: of("user"),
-        address: of("ip"),
-        operation: of("operation"),
-        result: of("result"),
-    })
+    operations
 }
 
-fn read_json(record: &str, znode: &str) -> Option<Recorded> {
-    let record: Value = serde_json::from_str(record).ok()?;
-    let of = |key: &str| {
-        let mut shown = String::new();
-        push_escaped(&mut shown, record.get(key)?.as_str()?, '\t');
-        Some(shown)
+/// Everything is escaped, even what the server escaped already: the file may have been changed since.
+fn printable(
+    time: &str,
+    who: &str,
+    address: &str,
+    operation: &str,
+    requested: &[&str],
+    result: &str,
+) -> Recorded {
+    let operation = match requested {
+        [] => operation.to_owned(),
+        _ => format!("{operation} ({})", requested.join(", ")),
     };
-    (record.get("znode")?.as_str()? == znode).then(|| Recorded {
-        time: of("time").unwrap_or_default(),
-        who: of("principal").or_else(|| of("user")).unwrap_or_default(),
-        address: of("ip").unwrap_or_default(),
-        operation: of("operation").unwrap_or_default(),
-        result: of("result").unwrap_or_default(),
-    })
+    let [time, who, address, operation, result] =
+        [time, who, address, &operation, result].map(|text| escaped(text, '\t'));
+    Recorded { time, who, address, operation, result }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::Layout;
     use crate::audit::files::{Files, FilesConfig};
     use crate::error::Code;
-    use crate::types::decision::{Decision, Operation, Who};
-    use std::collections::VecDeque;
+    use crate::types::decision::{Decision, Operation, Part, Who};
 
     #[test]
     fn records_are_found_in_every_layout_and_over_rotation() {
@@ -145,5 +218,57 @@ mod tests {
             assert_eq!(of_znode(&path, "/", 100).unwrap().newest.len(), 0);
         }
         assert!(of_znode(Path::new("/none/audit.log"), "/a", 1).unwrap_err().to_string().contains("/none"));
+    }
+
+    #[test]
+    fn no_name_hides_a_record_or_reaches_the_output_unescaped() {
+        let long = "long".repeat(crate::limits::AUDIT_PATH);
+        let texts = [
+            " audit.Slf4jAuditLogger: ",
+            " | audit | ",
+            "\tznode=/other\t",
+            "?znode=/other?",
+            "\",\"znode\":\"/other",
+            "\tchain=1:",
+            "\n\u{1b}[2J\u{9b}\u{2028}",
+            "\\u0009",
+            &long,
+        ];
+        for layout in [Layout::Java, Layout::Mrs, Layout::Json] {
+            let home = tempfile::tempdir().unwrap();
+            let path = home.path().join("audit.log");
+            let config = FilesConfig { path: path.clone(), layout, max_bytes: 1 << 20, keep: 1 };
+            let mut files = Files::open(config).unwrap();
+            for text in texts {
+                let znode = format!("/{text}");
+                let who = Who { user: Some(text), principal: Some(text), ..Who::default() };
+                let parts = [Part { operation: Operation::Delete, path: &znode, code: Code::Ok }];
+                let alone = Decision::new(who, Operation::SetData, Code::Ok, 0).at(&znode);
+                let in_multi =
+                    Decision { parts: &parts, ..Decision::new(who, Operation::WriteRequest, Code::Ok, 0) };
+                let lines = [alone, in_multi].map(|decision| shorten::bounded(&decision, |d| layout.line(d)));
+                files.append(&mut VecDeque::from(lines)).unwrap();
+                let found = of_znode_in_all_files(&path, &znode, 10).unwrap().newest;
+                assert_eq!(found.len(), 2, "{layout:?}, {text:?}");
+                assert_eq!(found[0].operation, "writeRequest (delete)");
+                assert!(!found[1].who.contains(crate::audit::layout::is_control), "{found:?}");
+            }
+            assert_eq!(of_znode_in_all_files(&path, "/other", 10).unwrap().newest, []);
+        }
+    }
+
+    #[test]
+    fn only_a_bounded_search_stops_early_and_it_says_so() {
+        let home = tempfile::tempdir().unwrap();
+        let path = home.path().join("audit.log");
+        let config = FilesConfig { path: path.clone(), layout: Layout::Java, max_bytes: 1 << 30, keep: 1 };
+        let line = |znode| {
+            Layout::Java.line(&Decision::new(Who::default(), Operation::Delete, Code::Ok, 0).at(znode))
+        };
+        let filler = "/x".repeat(AUDIT_SEARCHED as usize / 2);
+        Files::open(config).unwrap().append(&mut VecDeque::from([line("/a"), line(&filler)])).unwrap();
+        assert_eq!(of_znode(&path, "/a", 10).unwrap(), RecordsOfZnode { newest: Vec::new(), cut: true });
+        let all = of_znode_in_all_files(&path, "/a", 10).unwrap();
+        assert_eq!((all.newest.len(), all.cut), (1, false));
     }
 }

@@ -12,6 +12,7 @@ use std::io::{self, BufRead, Read as _};
 use sha2::{Digest as _, Sha256};
 
 use super::chain::{Line, Link};
+use super::fields::Fields;
 use crate::limits::{AUDIT_LINE, AUDIT_PROBLEMS};
 use crate::types::decision::Operation;
 
@@ -48,6 +49,23 @@ impl fmt::Display for Problem {
     }
 }
 
+/// The earliest and the latest time of some records, in UTC.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Period {
+    pub from: String,
+    pub to: String,
+}
+
+impl Period {
+    /// The period that covers both.
+    pub fn union(self, other: Option<Period>) -> Period {
+        match other {
+            Some(other) => Period { from: self.from.min(other.from), to: self.to.max(other.to) },
+            None => self,
+        }
+    }
+}
+
 /// What a file turned out to be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scan {
@@ -57,6 +75,8 @@ pub struct Scan {
     pub first: Option<u64>,
     /// The last record's link.
     pub last: Option<Link>,
+    /// The times of its records.
+    pub period: Option<Period>,
     /// Lines of the file.
     pub lines: u64,
     /// Records that fit the chain.
@@ -146,6 +166,10 @@ impl Reader {
         let Some(at) = self.at else {
             return self.first(number, line);
         };
+        // The first record is left out: in a kept file it is younger than the records that follow.
+        if let Some(time) = Fields::of(line.record).time() {
+            self.scan.period = Some(Period { from: time.clone(), to: time }.union(self.scan.period.take()));
+        }
         let fits = |link: &Link| line.follows(link);
         if fits(&at) || self.or_at.as_ref().is_some_and(fits) {
             self.scan.records += 1;

@@ -20,6 +20,7 @@ use tracing::{error, info};
 use super::files::{Files, FilesConfig};
 use super::layout::{Layout, is_error};
 use super::queue::{Batch, Queue, WhenFull};
+use super::shorten::bounded;
 use crate::config::settings;
 use crate::error::Code;
 use crate::limits::AUDIT_RETRY_MS;
@@ -100,14 +101,17 @@ impl Trail {
         }
         let Some(files) = &self.files else {
             self.metrics.own.audit_records.inc();
-            let event = self.layout.event(&decision);
+            let event = bounded(&decision, |decision| self.layout.event(decision));
             match is_error(&decision) {
                 true => error!(target: TARGET, "{event}"),
                 false => info!(target: TARGET, "{event}"),
             }
             return None;
         };
-        let place = files.queue.push(self.layout.line(&decision));
+        let line = bounded(&decision, |decision| self.layout.line(decision));
+        // A write waits for this record, and all later requests wait behind that write.
+        let is_awaited = decision.operation == Operation::WriteRequest;
+        let place = if is_awaited { files.queue.push_awaited(line) } else { files.queue.push(line) };
         match place {
             Some(_) => self.metrics.own.audit_records.inc(),
             None => self.metrics.own.audit_lost.inc(),

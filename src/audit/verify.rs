@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use super::chain::Link;
 use super::files::head_path;
-use super::scan::{Problem, Scan, scan};
+use super::scan::{Period, Problem, Scan, scan};
 
 /// Something wrong, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +45,33 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Where each chain ends.
     pub ends: Vec<(PathBuf, Link)>,
+    /// What each chain covers.
+    pub coverage: Vec<Coverage>,
+}
+
+/// The part of a chain that is in the files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Coverage {
+    /// The name of the chain's newest file.
+    pub chain: PathBuf,
+    /// `None` if nothing has been recorded yet.
+    pub period: Option<Period>,
+    /// The number of records before the oldest file.
+    pub earlier_records: u64,
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} covers ", self.chain.display())?;
+        match &self.period {
+            Some(Period { from, to }) => write!(f, "{from} to {to} UTC")?,
+            None => f.write_str("no event")?,
+        }
+        match self.earlier_records {
+            0 => f.write_str(", from its first record"),
+            count => write!(f, "; the {count} records before that are not in these files"),
+        }
+    }
 }
 
 /// Verifies files; a directory stands for all audit files in it.
@@ -67,6 +94,13 @@ pub fn verify(paths: &[PathBuf]) -> io::Result<Report> {
     for (base, mut files) in chains {
         files.sort_by_key(|(_, scan)| scan.first.unwrap_or(0));
         judge(&base, &files, &mut report);
+        let periods = files.iter().filter_map(|(_, scan)| scan.period.clone());
+        let first = files.iter().find_map(|(_, scan)| scan.first).unwrap_or(0);
+        report.coverage.push(Coverage {
+            chain: base,
+            period: periods.reduce(|all, period| period.union(Some(all))),
+            earlier_records: first.saturating_sub(1),
+        });
     }
     Ok(report)
 }

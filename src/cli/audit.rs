@@ -12,10 +12,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use crate::audit::records::of_znode;
+use crate::audit::layout::escaped;
+use crate::audit::records::of_znode_in_all_files;
 use crate::audit::verify::{Report, verify};
 use crate::config::EXIT_BAD_CONFIG;
-use crate::limits::AUDIT_SEARCHED;
 use crate::types::decision::Recorded;
 
 /// Look after audit files
@@ -70,7 +70,7 @@ pub fn run(args: &AuditArgs) -> i32 {
             return EXIT_BAD_CONFIG;
         }
         Err(e) => {
-            eprintln!("oxkeeper audit verify: {e}");
+            eprintln!("oxkeeper audit verify: {}", printable(&e));
             return EXIT_BAD_CONFIG;
         }
     };
@@ -81,10 +81,10 @@ pub fn run(args: &AuditArgs) -> i32 {
 }
 
 fn znode(args: &ZnodeArgs) -> i32 {
-    let found = match of_znode(&args.file, &args.path, args.most) {
+    let found = match of_znode_in_all_files(&args.file, &args.path, args.most) {
         Ok(found) => found,
         Err(e) => {
-            eprintln!("oxkeeper audit znode: {e}");
+            eprintln!("oxkeeper audit znode: {}", printable(&e));
             return EXIT_BAD_CONFIG;
         }
     };
@@ -96,21 +96,41 @@ fn znode(args: &ZnodeArgs) -> i32 {
         }
     }
     if found.cut {
-        let searched = AUDIT_SEARCHED >> 20;
-        eprintln!("there may be older records: --most shows more, of the last {searched} MiB of the files");
+        eprintln!("there are older records: raise --most to see them");
+    } else if let Some(prefix) = sequential_prefix(&args.path)
+        && !found.newest.iter().any(|record| record.operation.starts_with("create"))
+    {
+        eprintln!(
+            "if this znode is sequential, the request that created it is recorded under {}",
+            printable(&prefix)
+        );
     }
     0
 }
 
+/// The path that a client would have asked for, if the name ends with a sequence number.
+fn sequential_prefix(path: &str) -> Option<&str> {
+    let (prefix, number) = path.split_at_checked(path.len().checked_sub(10)?)?;
+    number.bytes().all(|byte| byte.is_ascii_digit()).then_some(prefix)
+}
+
+/// The names and the contents of the files are not trusted: they are what is being verified.
+fn printable(text: &impl std::fmt::Display) -> String {
+    escaped(&text.to_string(), '\t')
+}
+
 fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     for (file, line) in &report.marked {
-        writeln!(out, "{}:{line}: a crash cut this line; the restart marked it", file.display())?;
+        writeln!(out, "{}:{line}: a crash cut this line; the restart marked it", printable(&file.display()))?;
     }
     for finding in &report.findings {
-        writeln!(out, "{finding}")?;
+        writeln!(out, "{}", printable(finding))?;
+    }
+    for coverage in &report.coverage {
+        writeln!(out, "{}", printable(coverage))?;
     }
     for (file, link) in &report.ends {
-        writeln!(out, "{} ends with link {link}", file.display())?;
+        writeln!(out, "{} ends with link {link}", printable(&file.display()))?;
     }
     let (files, records) = (report.files, report.records);
     match report.findings.len() {
@@ -125,6 +145,12 @@ mod tests {
 
     fn verdict(paths: Vec<PathBuf>) -> i32 {
         run(&AuditArgs { command: AuditCommand::Verify(VerifyArgs { paths }) })
+    }
+
+    #[test]
+    fn a_sequence_number_has_ten_digits() {
+        assert_eq!(sequential_prefix("/lock-10000000012"), Some("/lock-1"));
+        assert_eq!(["/lock-000000012", "/a", "/ééééé1"].map(sequential_prefix), [None; 3]);
     }
 
     #[test]

@@ -7,54 +7,19 @@
 //! * A multi that was done tells each of its parts but checks; one that failed tells itself
 //!   once, with its parts beside (`AuditHelper`).
 
+pub use super::audited_write::operation_of;
+use super::audited_write::{Asked, Write, mode_of, part_of, part_operation, who, with_request};
 use super::conn::Conn;
 use super::read::ask::{Ask, Holder};
-use super::request::{Asked, Origin, Pending, Request, Source};
+use super::request::{Origin, Pending, Request, Source};
 use super::shared::Shared;
-use crate::auth::Identities;
 use crate::error::Code;
-use crate::limits::AUDITED_PARTS;
+use crate::limits::{AUDITED_PARTS, AUDITED_PARTS_PER_RECORD};
 use crate::proto::{CreateKind, EventKind, MultiCursor, MultiOp, OpCode, Request as Decoded};
 use crate::tree::{AclList, Applied, Change, Tree};
 use crate::txn::{Record, SubTxn, Txn, TxnHeader, kind};
-use crate::types::decision::{Decision, Operation, Outcome, Part, Who};
-use crate::types::{CreateMode, SessionId};
-
-/// The operation that an op code asks for.
-pub fn operation_of(op: OpCode) -> Operation {
-    match op {
-        OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => Operation::Create,
-        OpCode::Delete | OpCode::DeleteContainer => Operation::Delete,
-        OpCode::SetData => Operation::SetData,
-        OpCode::SetAcl => Operation::SetAcl,
-        OpCode::Multi => Operation::Multi,
-        OpCode::Reconfig => Operation::Reconfig,
-        OpCode::GetData => Operation::GetData,
-        OpCode::Exists => Operation::Exists,
-        OpCode::GetChildren | OpCode::GetChildren2 | OpCode::GetAllChildrenNumber | OpCode::GetEphemerals => {
-            Operation::GetChildren
-        }
-        OpCode::GetAcl => Operation::GetAcl,
-        OpCode::Check => Operation::Check,
-        OpCode::MultiRead => Operation::MultiRead,
-        OpCode::Sync => Operation::Sync,
-        OpCode::CheckWatches
-        | OpCode::RemoveWatches
-        | OpCode::AddWatch
-        | OpCode::SetWatches
-        | OpCode::SetWatches2 => Operation::Watch,
-        OpCode::WhoAmI => Operation::WhoAmI,
-        OpCode::CreateSession => Operation::Connect,
-        OpCode::CloseSession => Operation::Close,
-        OpCode::Auth | OpCode::Sasl => Operation::Authenticate,
-        OpCode::Ping => Operation::Other,
-    }
-}
-
-/// Whose request it is.
-fn who<'a>(conn: &Conn, identities: &'a Identities) -> Who<'a> {
-    Who { session: Some(conn.session_id()), address: Some(conn.peer.ip()), identities, ..Who::default() }
-}
+use crate::types::SessionId;
+use crate::types::decision::{Decision, Operation, Outcome, Who};
 
 /// The ACL that a transaction is about to replace.
 pub(super) fn acl_of(tree: &Tree, txn: &Txn) -> Option<AclList> {
@@ -82,6 +47,7 @@ pub(super) fn applied(
         Source::Elsewhere | Source::Queued | Source::Confirms(_) => return,
     };
     let Some(asked) = &origin.asked else { return };
+    asked.set_result_recorded();
     let base = base(origin, asked, &record.header);
     let request = || request_of(origin.op, &asked.record);
     match &record.txn {
@@ -173,25 +139,9 @@ fn failed_multi(shared: &Shared, origin: &Origin, base: Decision<'_>, asked: &As
     let mut cursor = MultiCursor::default();
     let ops = std::iter::from_fn(|| cursor.next(&asked.record).ok().flatten());
     let ops: Vec<_> = ops.zip(codes()).skip(first).take(AUDITED_PARTS).collect();
-    let told: Vec<Part<'_>> = ops
-        .iter()
-        .map(|(op, code)| Part {
-            operation: part_operation(&op.request),
-            path: op.request.path().unwrap_or_default(),
-            code: *code,
-        })
-        .collect();
+    let told: Vec<_> = ops.iter().map(|(op, code)| part_of(&op.request, *code)).collect();
     let decision = Decision { code, outcome: Outcome::of(code), parts: &told, ..base };
     shared.decided(Some(&origin.conn), &decision);
-}
-
-fn part_operation(request: &Decoded<'_>) -> Operation {
-    match request {
-        Decoded::Create { .. } => Operation::Create,
-        Decoded::Delete { .. } => Operation::Delete,
-        Decoded::SetData { .. } => Operation::SetData,
-        _ => Operation::Check,
-    }
 }
 
 /// ZooKeeper finds the mode of a part by its final path, and has none of TTL parts.
@@ -205,15 +155,21 @@ fn tells_mode(txn: &Txn, request: &Decoded<'_>) -> bool {
 
 /// A write that did not become a transaction of its own: what it asked is all there is.
 fn failed(shared: &Shared, conn: &Conn, base: Decision<'_>, request: Option<&Decoded<'_>>, code: Code) {
-    let mut decision = Decision { code, outcome: Outcome::of(code), ..base };
-    if let Some(request) = request {
-        decision.path = request.path();
-        decision.mode = mode_of(request);
-        if let Decoded::SetAcl { acl, .. } = request {
-            decision.acl = Some(acl);
-        }
-    }
-    shared.decided(Some(conn), &decision);
+    let decision = Decision { code, outcome: Outcome::of(code), ..base };
+    shared.decided(Some(conn), &request.map_or(decision, |request| with_request(decision, request)));
+}
+
+/// If `request` is a write, describes it for the record that has to precede it.
+pub fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>)) {
+    let Some(op) = request.op.filter(|op| op.is_ordered() && *op != OpCode::Sync) else { return };
+    let write = Write {
+        conn: &request.conn,
+        op,
+        xid: request.xid,
+        record: &request.record,
+        identities: &request.identities,
+    };
+    write.describe(Operation::WriteRequest, report);
 }
 
 /// A request is refused before it became a transaction, or is none.
@@ -231,8 +187,12 @@ fn request_of(op: OpCode, record: &[u8]) -> Option<Decoded<'_>> {
     if matches!(op, OpCode::Multi | OpCode::MultiRead) { None } else { Decoded::of_record(op, record) }
 }
 
-/// A read got no answer. Only what was refused is told.
+/// A read got no answer. It is recorded only if it was denied.
 pub(super) fn refused_read(shared: &Shared, ask: &Ask<'_>, path: &str, code: Code) {
+    denied_read(shared, ask, path, code, &[]);
+}
+
+fn denied_read(shared: &Shared, ask: &Ask<'_>, path: &str, code: Code, extra: &[(&'static str, &str)]) {
     let live;
     let identities = match ask.holder {
         Holder::Held(identities) => identities,
@@ -241,9 +201,34 @@ pub(super) fn refused_read(shared: &Shared, ask: &Ask<'_>, path: &str, code: Cod
             &live
         }
     };
-    let decision = Decision::new(who(ask.conn, identities), operation_of(ask.op), code, 0);
+    let decision =
+        Decision { extra, ..Decision::new(who(ask.conn, identities), operation_of(ask.op), code, 0) };
     if decision.is_audited() {
         shared.decided(Some(ask.conn), &if path.is_empty() { decision } else { decision.at(path) });
+    }
+}
+
+/// The denied parts of one request that reads many znodes. The first [`AUDITED_PARTS_PER_RECORD`] are recorded one by
+/// one, and one more record counts the rest.
+#[derive(Debug, Default)]
+pub(super) struct DeniedParts(usize);
+
+impl DeniedParts {
+    pub fn refused(&mut self, shared: &Shared, part: &Ask<'_>, path: &str, code: Code) {
+        if Outcome::of(code) == Outcome::Denied {
+            self.0 += 1;
+            if self.0 <= AUDITED_PARTS_PER_RECORD {
+                refused_read(shared, part, path, code);
+            }
+        }
+    }
+
+    /// The request has no more parts.
+    pub fn finish(&mut self, shared: &Shared, request: &Ask<'_>) {
+        let omitted = std::mem::take(&mut self.0).saturating_sub(AUDITED_PARTS_PER_RECORD);
+        if omitted > 0 {
+            denied_read(shared, request, "", Code::NoAuth, &[("omitted", &omitted.to_string())]);
+        }
     }
 }
 
@@ -286,12 +271,5 @@ fn own_delete(shared: &Shared, record: &Record, applied: &Applied) {
         let zxid = Some(record.header.zxid);
         let decision = Decision::new(Who::default(), Operation::Delete, applied.code, 0).at(path);
         shared.decided(None, &Decision { zxid, ..decision });
-    }
-}
-
-fn mode_of(request: &Decoded<'_>) -> Option<CreateMode> {
-    match request {
-        Decoded::Create { flags, .. } => CreateMode::from_flags(*flags),
-        _ => None,
     }
 }

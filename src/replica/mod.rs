@@ -30,6 +30,7 @@ mod admit;
 mod apply;
 mod arena;
 mod audit;
+mod audited_write;
 mod config;
 mod conn;
 mod context;
@@ -56,7 +57,7 @@ mod work;
 mod tests;
 
 pub use admit::Standing;
-pub use audit::operation_of;
+pub use audit::{describe_write, operation_of};
 pub use config::ReplicaConfig;
 pub use conn::accept::{accept, accept_connect};
 pub use conn::login::{

@@ -1,5 +1,6 @@
 //! A client's request on its way through the node, first as received and then as a transaction.
 
+use super::audited_write::Asked;
 use super::conn::Conn;
 use super::observe::Event;
 use super::read::ask::{Ask, Holder};
@@ -113,15 +114,6 @@ impl Origin {
     pub fn new(conn: Arc<Conn>, xid: i32, op: OpCode) -> Origin {
         Origin { conn, xid, op, asked: None, create2_parts: Vec::new() }
     }
-}
-
-/// A write as its client sent it, for the audit trail.
-#[derive(Debug)]
-pub(super) struct Asked {
-    /// The bytes after the request header.
-    pub record: Bytes,
-    /// The connection's identities when the request arrived.
-    pub identities: Identities,
 }
 
 /// Who asked for a transaction.

@@ -137,7 +137,7 @@ fn reload(running: &stop::Running, manager: &Manager, again: &mut dyn FnMut() ->
     if let Some(notify) = notify {
         notify.reloading();
     }
-    reload::apply(&running.front, running.auth.as_deref(), &again());
+    reload::apply(&running.front, running.auth.as_deref(), again);
     if let Some(notify) = notify {
         notify.ready(&systemd::status(&running.front));
     }

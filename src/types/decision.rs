@@ -86,6 +86,9 @@ operations! {
     FourLetterWord "four_letter_word" Refused("fourLetterWord"), "A four-letter word.";
     Admin "admin" Ours("admin"), "An admin command.";
     Rescue "rescue" Ours("rescue"), "A session was given super rights for a time, or they ended.";
+    WriteRequest "write_request" Ours("writeRequest"), "A client asked for a write, which has not been processed yet.";
+    WriteUnconfirmed "write_unconfirmed" Ours("writeUnconfirmed"),
+        "The server stopped waiting for a write, which may still take effect.";
     AuditFile "audit_file" Ours("auditFile"), "An audit file begins; it names where the one before ended.";
     AuditRepair "audit_repair" Ours("auditRepair"), "An audit file goes on behind a line that a crash had cut.";
     AuditLost "audit_lost" Ours("auditLost"), "Records could not be kept.";
@@ -118,7 +121,7 @@ pub enum Outcome {
     Denied,
     /// Not possible: no such znode, wrong version, bad input.
     Failed,
-    /// Asked for; the end is not awaited (the server stops).
+    /// Requested; the result is not known yet.
     Invoked,
 }
 
@@ -169,7 +172,7 @@ pub struct Who<'a> {
     pub identities: &'a [Id],
 }
 
-/// One part of a multi that failed.
+/// One part of a multi that failed, or whose result is not known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Part<'a> {
     /// What it asked.
@@ -207,7 +210,7 @@ pub struct Decision<'a> {
     pub acl_after: Option<&'a [Acl]>,
     /// The transaction, if there is one.
     pub zxid: Option<Zxid>,
-    /// The parts of a multi that failed.
+    /// The parts of a multi that failed, or whose result is not known.
     pub parts: &'a [Part<'a>],
     /// What else is to be told, as name and value.
     pub extra: &'a [(&'static str, &'a str)],
@@ -262,7 +265,7 @@ pub struct Recorded {
     pub address: String,
     /// What was asked for.
     pub operation: String,
-    /// `success` or `failure`.
+    /// `success`, `failure` or `invoked`.
     pub result: String,
 }
 

@@ -8,7 +8,7 @@ mod actions;
 mod bad;
 mod commands;
 mod console;
-mod http;
+pub mod http;
 mod identity;
 mod members;
 mod snapshots;

@@ -8,7 +8,9 @@
 #[path = "../admin/mod.rs"]
 mod admin;
 mod audit;
+mod audit_complete;
 mod audit_many;
+mod audit_routes;
 mod audit_script;
 mod canary;
 mod clients;

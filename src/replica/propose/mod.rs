@@ -16,11 +16,12 @@ pub use proposer::Proposer;
 
 use super::admit::{Admission, Admitted, Room};
 use super::apply::{Applier, Entry};
+use super::audited_write::Asked;
 use super::context::Context;
 use super::input::StorageState;
 use super::observe::Event;
 use super::read::ask::is_closing;
-use super::request::{Asked, Origin, Pending, Request, Source};
+use super::request::{Origin, Pending, Request, Source};
 use super::role::Owner;
 use super::session::local;
 use crate::auth::AclChecks;
@@ -126,7 +127,7 @@ impl Admitter {
             Some(Admitted::Refused(code)) => applier.answer_in_order(cx, Entry::Refused(request, code)),
             Some(Admitted::Txn(txn)) => {
                 let Request { conn, xid, record, identities, received, .. } = request;
-                let asked = cx.shared.audited().then(|| Box::new(Asked { record, identities }));
+                let asked = Asked::new(cx.shared, &conn, op, xid, &record, &identities);
                 let origin = Origin { asked, ..Origin::new(conn, xid, op) };
                 propose(cx, applier, txn, Source::Client(origin), Some(received));
             }

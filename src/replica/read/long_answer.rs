@@ -9,7 +9,7 @@ use crate::error::Code;
 use crate::jute::Writer;
 use crate::limits::{ACL_ENTRIES_A_UNIT, BYTES_A_UNIT, OUTGOING_HARD, READS_A_PART};
 use crate::proto::{MULTI_END, MultiCursor, OpCode, Request, write_multi_end, write_multi_header};
-use crate::replica::audit;
+use crate::replica::audit::DeniedParts;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
 use crate::tree::NodeId;
@@ -69,6 +69,7 @@ pub struct LongAnswer {
     /// For a multi-read: the next part, and the next child if the last piece ended within a listing.
     part: MultiCursor,
     child: Option<usize>,
+    denied: DeniedParts,
 }
 
 impl LongAnswer {
@@ -116,7 +117,13 @@ impl LongAnswer {
     ) -> Result<bool, Code> {
         match ask.op {
             OpCode::GetEphemerals => self.write_ephemerals(store, ask, most, out),
-            _ => self.write_parts(shared, store, ask, most, out),
+            _ => {
+                let complete = self.write_parts(shared, store, ask, most, out);
+                if complete != Ok(false) {
+                    self.denied.finish(shared, ask);
+                }
+                complete
+            }
         }
     }
 
@@ -197,7 +204,7 @@ impl LongAnswer {
                 if !shared.audited() {
                     return 1;
                 }
-                audit::refused_read(shared, ask, path, code);
+                self.denied.refused(shared, ask, path, code);
                 return READS_A_PART;
             }
         };

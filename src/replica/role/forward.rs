@@ -9,9 +9,10 @@ use crate::error::Code;
 use crate::jute::Writer;
 use crate::peer::Forwarded;
 use crate::proto::{MultiCursor, OpCode, Request as Decoded};
+use crate::replica::audited_write::Asked;
 use crate::replica::input::StorageState;
 use crate::replica::read::ask::is_closing;
-use crate::replica::request::{Asked, Origin, Request};
+use crate::replica::request::{Origin, Request};
 use crate::replica::session::local;
 use crate::replica::shared::Shared;
 use crate::types::{Instant, SessionId, mutant};
@@ -65,7 +66,7 @@ impl LearnerState {
             return self.push_sync(session, request);
         }
         let Request { conn, record, identities, received, .. } = request;
-        let asked = shared.audited().then(|| Box::new(Asked { record, identities }));
+        let asked = Asked::new(shared, &conn, op, xid, &record, &identities);
         let origin = Some(Origin { conn, xid, op, asked, create2_parts });
         self.push(session, Waiting::Write { op, xid, origin, received });
     }

@@ -37,7 +37,7 @@ use crate::server::telemetry::audit::Audit;
 use crate::server::telemetry::sessions::Sessions;
 use crate::types::decision::{Decision, Operation, Outcome, Who};
 use crate::types::{ServerId, SessionId};
-use crate::zab::sites::{Promotion, Verdict};
+use crate::zab::sites::{Promotion, PromotionReport, Verdict};
 
 /// Opens the socket and answers on it until the task is aborted.
 ///
@@ -73,14 +73,36 @@ fn bind(path: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-/// The other thing that can be asked: who is connected.
-const SESSIONS: &str = "sessions";
+/// The first word of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verb {
+    /// Give a session super rights: `super <session> <minutes>`.
+    Super,
+    /// List who is connected.
+    Sessions,
+    /// Hand the leadership over, to a member's number if one follows.
+    Transfer,
+    /// Promote this site; the options follow as JSON.
+    Promote,
+}
 
-/// And: hand the leadership over, to a member's number if one follows.
-const TRANSFER: &str = "transfer";
+impl Verb {
+    pub const ALL: [Verb; 4] = [Verb::Super, Verb::Sessions, Verb::Transfer, Verb::Promote];
 
-/// And: promote this site; the options follow as JSON.
-const PROMOTE: &str = "promote";
+    pub fn name(self) -> &'static str {
+        match self {
+            Verb::Super => "super",
+            Verb::Sessions => "sessions",
+            Verb::Transfer => "transfer",
+            Verb::Promote => "promote",
+        }
+    }
+
+    /// The verb of a request, and its arguments.
+    fn split(line: &str) -> Option<(Verb, &str)> {
+        Verb::ALL.into_iter().find_map(|verb| Some((verb, line.strip_prefix(verb.name())?.trim())))
+    }
+}
 
 /// What is asked: `super <session> <minutes>`.
 #[derive(Debug, PartialEq, Eq)]
@@ -124,7 +146,8 @@ impl RescueServer {
             }
             Ok(uid) => {
                 warn!(uid, "rescue refused: only root is heard");
-                self.record(SessionId::NONE, &format!("uid {uid}"), Outcome::Denied, &[("step", "refused")]);
+                self.record(SessionId::NONE, &format!("uid {uid}"), Outcome::Denied, &[("step", "refused")])
+                    .await;
                 say(stream, "refused only root is heard").await
             }
             Err(e) => {
@@ -146,38 +169,28 @@ impl RescueServer {
             return (Err(io::ErrorKind::TimedOut.into()), None);
         }
         let stream = reader.into_inner().into_inner();
-        if line.trim_end() == SESSIONS {
-            let told = serde_json::to_string(&Sessions::of(&self.front));
-            let text = told.map_or_else(|e| format!("refused {e}"), |json| format!("ok {json}"));
-            return (say(stream, &text).await, None);
-        }
-        if let Some(to) = line.trim_end().strip_prefix(TRANSFER) {
-            let text = match self.transfer(to.trim()).await {
-                Ok(()) => "ok the leadership is handed over".to_owned(),
-                Err(why) => format!("refused {why}"),
-            };
-            return (say(stream, &text).await, None);
-        }
-        if let Some(options) = line.strip_prefix(PROMOTE) {
-            let told = self.promote(options).await;
-            let text = told.map_or_else(|why| format!("refused {why}"), |json| format!("ok {json}"));
-            return (say(stream, &text).await, None);
-        }
-        match Ask::parse(&line).and_then(|ask| self.grant(&ask)) {
-            Ok((conn, minutes)) => {
-                let text = format!("ok {} has super rights for {minutes} minutes", conn.session_id());
-                (say(stream, &text).await, Some((conn, Duration::from_secs(60 * minutes))))
+        let answer = match Verb::split(&line) {
+            Some((Verb::Sessions, _)) => {
+                serde_json::to_string(&Sessions::of(&self.front)).map_err(|e| e.to_string())
             }
-            Err(why) => {
-                self.record(
-                    SessionId::NONE,
-                    "root",
-                    Outcome::Failed,
-                    &[("step", "refused"), ("detail", &why)],
-                );
-                (say(stream, &format!("refused {why}")).await, None)
+            Some((Verb::Transfer, to)) => {
+                self.transfer(to).await.map(|()| "the leadership is handed over".to_owned())
             }
-        }
+            Some((Verb::Promote, options)) => self.promote(options).await,
+            Some((Verb::Super, _)) | None => match self.grant(&line).await {
+                Ok((conn, minutes)) => {
+                    let text = format!("ok {} has super rights for {minutes} minutes", conn.session_id());
+                    return (say(stream, &text).await, Some((conn, Duration::from_secs(60 * minutes))));
+                }
+                Err(why) => {
+                    let extra = [("step", "refused"), ("detail", why.as_str())];
+                    self.record(SessionId::NONE, "root", Outcome::Failed, &extra).await;
+                    Err(why)
+                }
+            },
+        };
+        let text = answer.map_or_else(|why| format!("refused {why}"), |text| format!("ok {text}"));
+        (say(stream, &text).await, None)
     }
 
     /// Has this member hand its leadership over: to the member of this number, or to the one that
@@ -189,6 +202,7 @@ impl RescueServer {
                 Some(ServerId(number.parse().map_err(|_| format!("{number:?} is no server's number"))?))
             }
         };
+        self.begin(SessionId::NONE, &[("step", "transfer")]).await?;
         let front = Arc::clone(&self.front);
         let told = tokio::task::spawn_blocking(move || actions::transfer(&front, to)).await;
         let outcome = told.unwrap_or_else(|e| Err(e.to_string()));
@@ -197,34 +211,45 @@ impl RescueServer {
             Err(why) => (Outcome::Failed, why.as_str()),
         };
         warn!(to = to.map_or(-1, |to| to.0), detail, "asked to hand the leadership over");
-        self.record(SessionId::NONE, "root", result, &[("step", "transfer"), ("detail", detail)]);
+        self.record(SessionId::NONE, "root", result, &[("step", "transfer"), ("detail", detail)]).await;
         outcome
     }
 
     /// Asks this member to promote its site; its report as JSON.
     async fn promote(&self, options: &str) -> Result<String, String> {
         let asked: Promotion = serde_json::from_str(options).map_err(|e| e.to_string())?;
+        if asked.dry_run {
+            return serde_json::to_string(&self.run_promotion(asked).await?).map_err(|e| e.to_string());
+        }
+        let step = if asked.force { "promote by force" } else { Verb::Promote.name() };
+        self.begin(SessionId::NONE, &[("step", step)]).await?;
+        let report = self.run_promotion(asked).await;
+        let (result, detail) = match &report {
+            Err(why) | Ok(PromotionReport { verdict: Verdict::Refused(why), .. }) => {
+                (Outcome::Failed, why.clone())
+            }
+            Ok(report) => (Outcome::Ok, report.findings.join("; ")),
+        };
+        warn!(planned = asked.planned, force = asked.force, detail, "asked to promote this site");
+        self.record(SessionId::NONE, "root", result, &[("step", step), ("detail", &detail)]).await;
+        serde_json::to_string(&report?).map_err(|e| e.to_string())
+    }
+
+    async fn run_promotion(&self, asked: Promotion) -> Result<PromotionReport, String> {
         let status = self.front.ensemble_status().ok_or("this server is no member of an ensemble")?;
         let core = self.front.core().ok_or("the server does not take part yet")?;
         let report = status.promotion(|| {
             core.push(CoreMessage::Member(MemberInput::Promote(asked)));
         });
         let report = timeout(Duration::from_millis(RESCUE_PATIENCE_MS), report).await;
-        let report =
-            report.ok().and_then(Result::ok).ok_or("the member did not answer in time: see its log")?;
-        if !asked.dry_run {
-            let (result, detail) = match &report.verdict {
-                Verdict::Refused(why) => (Outcome::Failed, why.clone()),
-                _ => (Outcome::Ok, report.findings.join("; ")),
-            };
-            let step = if asked.force { "promote by force" } else { PROMOTE };
-            warn!(planned = asked.planned, force = asked.force, detail, "asked to promote this site");
-            self.record(SessionId::NONE, "root", result, &[("step", step), ("detail", &detail)]);
-        }
-        serde_json::to_string(&report).map_err(|e| e.to_string())
+        Ok(report.ok().and_then(Result::ok).ok_or("the member did not answer in time: see its log")?)
     }
 
-    fn grant(&self, ask: &Ask) -> Result<(Arc<Conn>, u64), String> {
+    async fn grant(&self, line: &str) -> Result<(Arc<Conn>, u64), String> {
+        let ask = Ask::parse(line)?;
+        let minutes = ask.minutes.to_string();
+        let extra = [("step", "begin"), ("minutes", minutes.as_str())];
+        self.begin(ask.session, &extra).await?;
         let serving = self.front.serving().ok_or("the server is not serving")?;
         let holds = |conn: &Arc<Conn>| conn.session_id() == ask.session && conn.phase() == Phase::Established;
         let conn = serving.shared.connections().into_iter().find(holds);
@@ -232,10 +257,9 @@ impl RescueServer {
         if !conn.grant_super() {
             return Err(format!("session {} has super rights already", ask.session));
         }
-        let minutes = ask.minutes.to_string();
         self.front.metrics.own.rescue_sessions.inc();
         warn!(session = %ask.session, peer = %conn.peer, minutes, "rescue: the session has super rights for a time");
-        self.record(ask.session, "root", Outcome::Ok, &[("step", "begin"), ("minutes", &minutes)]);
+        self.record(ask.session, "root", Outcome::Ok, &extra).await;
         Ok((conn, ask.minutes))
     }
 
@@ -252,16 +276,44 @@ impl RescueServer {
         conn.revoke_super();
         self.front.metrics.own.rescue_sessions.dec();
         warn!(session = %conn.session_id(), "rescue: the super rights of the session have ended");
-        self.record(conn.session_id(), "root", Outcome::Ok, &[("step", "end")]);
+        self.record(conn.session_id(), "root", Outcome::Ok, &[("step", "end")]).await;
     }
 
-    fn record(&self, session: SessionId, user: &str, outcome: Outcome, extra: &[(&'static str, &str)]) {
-        let Some(audit) = &self.audit else { return };
-        let session = Some(session).filter(|id| *id != SessionId::NONE);
-        let code = if outcome == Outcome::Ok { Code::Ok } else { Code::AuthFailed };
-        let who = Who { session, user: Some(user), ..Who::default() };
-        let decision = Decision::new(who, Operation::Rescue, code, 0);
-        audit.decided(None, &Decision { outcome, extra, ..decision });
+    /// Fails if `audit.required` is set and the request cannot be recorded.
+    async fn begin(&self, session: SessionId, extra: &[(&'static str, &str)]) -> Result<(), String> {
+        let begun = self.with_decision(session, "root", Outcome::Ok, extra, Audit::begin).await?;
+        begun.transpose().map(drop).map_err(|why| why.to_string())
+    }
+
+    async fn record(&self, session: SessionId, user: &str, outcome: Outcome, extra: &[(&'static str, &str)]) {
+        if let Err(why) = self.with_decision(session, user, outcome, extra, Audit::end).await {
+            warn!("rescue: the result was not recorded: {why}");
+        }
+    }
+
+    /// Calls `record` on a thread that may wait for the disk. `None` if there is no audit log.
+    async fn with_decision<R: Send + 'static>(
+        &self,
+        session: SessionId,
+        user: &str,
+        outcome: Outcome,
+        extra: &[(&'static str, &str)],
+        record: fn(&Audit, &Decision<'_>) -> R,
+    ) -> Result<Option<R>, String> {
+        let Some(audit) = self.audit.clone() else { return Ok(None) };
+        let user = user.to_owned();
+        let extra: Vec<_> = extra.iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
+        let recorded = tokio::task::spawn_blocking(move || {
+            let extra: Vec<_> = extra.iter().map(|(key, value)| (*key, value.as_str())).collect();
+            let session = Some(session).filter(|id| *id != SessionId::NONE);
+            let code = if outcome == Outcome::Ok { Code::Ok } else { Code::AuthFailed };
+            let who = Who { session, user: Some(&user), ..Who::default() };
+            record(
+                &audit,
+                &Decision { outcome, extra: &extra, ..Decision::new(who, Operation::Rescue, code, 0) },
+            )
+        });
+        recorded.await.map(Some).map_err(|e| e.to_string())
     }
 }
 

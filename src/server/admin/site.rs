@@ -195,15 +195,14 @@ impl AdminSite {
 
     fn audited(&self, user: Option<&str>, peer: IpAddr, place: &Place<'_>, code: Code, detail: &str) {
         if let Some(audit) = self.front.audit() {
-            let what = match place {
-                Place::Command(name) => Command::parse(name).map_or("unknown", Command::name),
-                Place::List => "list",
-                Place::EndSession => "end_session",
-                Place::Transfer => "transfer",
-                Place::Page(_) | Place::Nowhere => "page",
-            };
-            audit.admin(user, Some(peer), what, code, detail);
+            audit.admin(user, Some(peer), audit_name(place), code, detail);
         }
+    }
+
+    /// The reply to an action that must not begin, because `audit.required` is set and it cannot be recorded.
+    fn unrecorded(&self, user: Option<&str>, peer: IpAddr, place: &Place<'_>, detail: &str) -> Option<Reply> {
+        let why = self.front.audit()?.begin_admin(user, Some(peer), audit_name(place), detail).err()?;
+        Some(refuse(StatusCode::SERVICE_UNAVAILABLE, place, &why.to_string()))
     }
 
     fn give(&self, asked: HttpRequest, place: &Place<'_>, known: Option<&Known>) -> Reply {
@@ -239,6 +238,12 @@ impl AdminSite {
             let why = format!("ask for {END_SESSION}?session=0x100000a1b2c0000 or {TRANSFER}?to=2");
             return refuse(StatusCode::BAD_REQUEST, place, &why);
         };
+        if asked.method == Method::POST
+            && let user = looker.known.map(|known| known.name.as_str())
+            && let Some(refusal) = self.unrecorded(user, asked.peer.ip(), place, &action.title())
+        {
+            return refusal;
+        }
         let (reply, outcome) =
             pages::action(action, asked.method == Method::POST, source, &self.front, looker);
         if let Some(outcome) = outcome {
@@ -277,6 +282,11 @@ impl AdminSite {
             }
         }
         let (user, peer) = (known.map(|known| known.name.clone()), asked.peer);
+        if command.role() > AdminRole::Read
+            && let Some(refusal) = self.unrecorded(user.as_deref(), peer.ip(), &place, "")
+        {
+            return refusal;
+        }
         let (reply, detail) = match command {
             Command::Snapshot => self.snapshots.take(&asked, &self.front),
             Command::RestoreSnapshot => self.snapshots.restore(asked, &self.front),
@@ -307,6 +317,17 @@ impl AdminSite {
             format!("<a href=\"{prefix}/{name}\">{name}</a>\n<br/>\n")
         };
         Command::ALL.iter().map(link).collect()
+    }
+}
+
+/// The `command` of an audit record.
+fn audit_name(place: &Place<'_>) -> &'static str {
+    match place {
+        Place::Command(name) => Command::parse(name).map_or("unknown", Command::name),
+        Place::List => "list",
+        Place::EndSession => "end_session",
+        Place::Transfer => "transfer",
+        Place::Page(_) | Place::Nowhere => "page",
     }
 }
 

@@ -31,8 +31,8 @@ pub fn open(
     let hold = Arc::new(Hold::default());
     let trail = Trail::start(&settings.audit, account, Arc::clone(&front.metrics), Arc::clone(&hold) as _)
         .map_err(|why| Failure::new(ExitCode::Invocation, why))?;
-    let audit = Audit::new(Arc::new(trail), providers.clone());
     let required = settings.audit.required.then(|| Arc::clone(&hold));
+    let audit = Audit::new(Arc::new(trail), providers.clone(), required.clone());
     let front = Arc::new(front.audited(audit.clone(), required));
     if settings.audit.required {
         let held = Arc::downgrade(&front);

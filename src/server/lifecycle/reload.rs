@@ -11,6 +11,7 @@ use tracing::{info, warn};
 
 use crate::config::Settings;
 use crate::config::keys::by_name;
+use crate::error::Code;
 use crate::net::peering::PeerAuth;
 use crate::server::clients::front::Front;
 use crate::server::clients::key_reload;
@@ -28,8 +29,20 @@ pub struct Fresh {
     pub changed: Vec<String>,
 }
 
-/// Takes over what can change. Reads files, so it is called where that may take its time.
-pub fn apply(front: &Front, auth: Option<&PeerAuth>, fresh: &Fresh) {
+/// Reads the configuration with `read`, and takes over what can change. This blocks on files.
+pub fn apply(front: &Front, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> Fresh) {
+    let Some(audit) = front.audit() else { return take_over(front, auth, &read()) };
+    // This comes first, because reading the configuration already changes the log level.
+    if let Err(why) = audit.begin_admin(None, None, "reload", "SIGHUP") {
+        return warn!("reload: nothing was changed, because {why}");
+    }
+    let fresh = read();
+    take_over(front, auth, &fresh);
+    let code = if fresh.settings.is_some() { Code::Ok } else { Code::BadArguments };
+    audit.admin(None, None, "reload", code, &format!("SIGHUP; changed keys: [{}]", fresh.changed.join(", ")));
+}
+
+fn take_over(front: &Front, auth: Option<&PeerAuth>, fresh: &Fresh) {
     match &fresh.settings {
         None => warn!("reload: the configuration has errors; what was in use stays in use"),
         Some(settings) => {

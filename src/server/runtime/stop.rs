@@ -56,6 +56,9 @@ impl Running {
         self.tasks.iter().for_each(JoinHandle::abort);
         self.hand_over();
         self.front.stop();
+        if let Some(audit) = self.front.audit() {
+            audit.flush_writes();
+        }
         self.ending.store(true, Ordering::Relaxed);
         self.snapshots.close();
         self.inbox.push(CoreMessage::Finish);

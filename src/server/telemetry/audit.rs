@@ -1,37 +1,54 @@
-//! Between the node and the audit log: names of users, and replies that wait for their record.
+//! Between the server and the audit log: names of users, and everything that waits for a record.
 //!
 //! # Invariants
 //!
-//! * With "no audit, no service" a connection's bytes leave only when every record about it
-//!   is on the disk; the check is made under the lock of those bytes.
-//! * While the audit log cannot be written then, nothing is served.
+//! With `audit.required`:
+//!
+//! * A write or an administrative action begins only when a record of the request is on disk.
+//! * A connection's bytes leave only when every record about it is on disk. The check is made under the lock of
+//!   those bytes.
+//! * Nothing is served while the audit log cannot be written.
 
+use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
-use crate::audit::{Notices, Trail};
+use super::write_gate::WriteGate;
+use crate::audit::{Notices, Trail, shorten};
 use crate::auth::Providers;
 use crate::auth::sasl::Refusal;
 use crate::error::Code;
+use crate::limits::{AUDIT_WAIT_MS, FLUSH_MS};
 use crate::os::clock;
-use crate::replica::{Conn, Outgoing, SessionEvent};
+use crate::replica::{Conn, Input, Outgoing, SessionEvent, describe_write};
+use crate::server::runtime::{CoreMessage, Queue};
 use crate::types::decision::{Decision, Operation, Outcome, Who};
 use crate::types::{Id, SessionId};
+
+/// An administrative action is refused because its record did not reach the disk.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the audit log cannot be written and audit.required is set: check the disk and the permissions of audit.file"
+)]
+pub struct Unrecorded;
 
 /// The audit log as the other modules of the server see it.
 #[derive(Clone)]
 pub struct Audit {
     trail: Arc<Trail>,
     providers: Arc<Providers>,
+    /// Present with `audit.required`.
+    hold: Option<Arc<Hold>>,
 }
 
 impl Audit {
     /// Over an open log; `providers` know the names of identities.
-    pub fn new(trail: Arc<Trail>, providers: Providers) -> Audit {
-        Audit { trail, providers: Arc::new(providers) }
+    pub fn new(trail: Arc<Trail>, providers: Providers, hold: Option<Arc<Hold>>) -> Audit {
+        Audit { trail, providers: Arc::new(providers), hold }
     }
 
     /// The log.
@@ -39,20 +56,78 @@ impl Audit {
         &self.trail
     }
 
-    /// A decision of the node; with the time, and the names of who asked.
+    /// Records a decision. With `audit.required`, further replies on `conn` wait for the record.
     pub fn decided(&self, conn: Option<&Conn>, decision: &Decision<'_>) {
-        let users = self.users(decision.who.identities);
+        if let (Some(conn), Some(place)) = (conn, self.record(conn, decision)) {
+            conn.wait_for_record(place);
+        }
+    }
+
+    /// Adds the time and the names of the user. Returns the record's place if records are required.
+    fn record(&self, conn: Option<&Conn>, decision: &Decision<'_>) -> Option<u64> {
+        let identities = shorten::identities(decision.who.identities);
+        let mut users = self.users(&identities);
+        let omitted = decision.who.identities.len() - identities.len();
+        if omitted > 0 {
+            let _ = write!(users, ",...({omitted} more)");
+        }
         let login = conn.and_then(Conn::login);
         let mut decision = Decision { wall_ms: clock::wall_ms(), ..*decision };
+        decision.who.identities = &identities;
         if decision.who.user.is_none() && !users.is_empty() {
             decision.who.user = Some(&users);
         }
         if decision.who.principal.is_none() {
             decision.who.principal = login.as_ref().map(|login| login.principal.as_str());
         }
-        let place = self.trail.record(&decision);
-        if let (Some(conn), Some(place)) = (conn, place) {
-            conn.wait_for_record(place);
+        self.trail.record(&decision)
+    }
+
+    /// Passes a connection's messages to the core. With `audit.required`, each write among them is recorded first, and
+    /// they wait until these records are on disk.
+    pub fn submit(&self, mut messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
+        let Some(hold) = self.hold.as_ref().filter(|_| !messages.is_empty()) else {
+            core.push_all(&mut messages);
+            return;
+        };
+        let mut last = None;
+        for message in &messages {
+            if let CoreMessage::Input(Input::Request(request)) = message {
+                describe_write(request, |decision| last = self.record(Some(request.conn()), decision));
+            }
+        }
+        hold.writes.submit(last.unwrap_or(0), messages, core);
+    }
+
+    /// Before the server stops: waits briefly until the writes that were accepted have reached the core.
+    pub fn flush_writes(&self) {
+        if let Some(hold) = &self.hold {
+            // Writes that are still held back never take effect, and their clients get no reply.
+            let _ = hold.wait_until_safe(hold.writes.last_place(), Duration::from_millis(FLUSH_MS));
+        }
+    }
+
+    /// Asks for permission to begin an administrative action. With `audit.required`, this records it as `invoked` and
+    /// blocks until that record is on disk.
+    ///
+    /// # Errors
+    ///
+    /// The action must not be carried out. Its refusal is recorded if the file becomes writable again.
+    pub fn begin(&self, action: &Decision<'_>) -> Result<(), Unrecorded> {
+        let Some(hold) = &self.hold else { return Ok(()) };
+        let place = self.record(None, &Decision { outcome: Outcome::Invoked, ..*action });
+        let recorded = hold.wait_until_safe(place.unwrap_or(u64::MAX), Duration::from_millis(AUDIT_WAIT_MS));
+        if recorded.is_err() {
+            self.record(None, &Decision { outcome: Outcome::Failed, code: Code::SystemError, ..*action });
+        }
+        recorded
+    }
+
+    /// Records the result of an administrative action. With `audit.required`, blocks until the record is on disk.
+    pub fn end(&self, action: &Decision<'_>) {
+        if let (Some(hold), Some(place)) = (&self.hold, self.record(None, action)) {
+            // If this fails the operator still gets the result: the action has happened, and `begin` has recorded it.
+            let _ = hold.wait_until_safe(place, Duration::from_millis(AUDIT_WAIT_MS));
         }
     }
 
@@ -130,28 +205,70 @@ impl Audit {
         self.decided(conn, &Decision { extra: &extra, ..decision });
     }
 
-    /// An administrator did something: `what`, from `address`, as `user`; `detail` names no secret.
+    /// [`Audit::begin`] for the command `what`, sent by `user` from `address`. `detail` names no secret.
+    ///
+    /// # Errors
+    ///
+    /// The command must not be carried out.
+    pub fn begin_admin(
+        &self,
+        user: Option<&str>,
+        address: Option<IpAddr>,
+        what: &str,
+        detail: &str,
+    ) -> Result<(), Unrecorded> {
+        with_admin_decision(user, address, what, Code::Ok, detail, |action| self.begin(action))
+    }
+
+    /// [`Audit::end`] for a command that was carried out or refused.
     pub fn admin(&self, user: Option<&str>, address: Option<IpAddr>, what: &str, code: Code, detail: &str) {
-        let who = Who { user, address, ..Who::default() };
-        let mut extra = vec![("command", what)];
-        if !detail.is_empty() {
-            extra.push(("detail", detail));
-        }
-        self.decided(None, &Decision { extra: &extra, ..Decision::new(who, Operation::Admin, code, 0) });
+        with_admin_decision(user, address, what, code, detail, |action| self.end(action));
     }
 }
 
-/// Replies that wait for their records.
+fn with_admin_decision<R>(
+    user: Option<&str>,
+    address: Option<IpAddr>,
+    what: &str,
+    code: Code,
+    detail: &str,
+    record: impl FnOnce(&Decision<'_>) -> R,
+) -> R {
+    let who = Who { user, address, ..Who::default() };
+    let mut extra = vec![("command", what)];
+    if !detail.is_empty() {
+        extra.push(("detail", detail));
+    }
+    record(&Decision { extra: &extra, ..Decision::new(who, Operation::Admin, code, 0) })
+}
+
+/// Replies, writes and administrative actions that wait for their records.
 #[derive(Default)]
 pub struct Hold {
     safe: AtomicU64,
     waiting: Mutex<Vec<Arc<Conn>>>,
+    /// Signalled after `safe` or `failed` has changed. Its mutex is `waiting`.
+    changed: Condvar,
+    writes: WriteGate,
     /// Told when records cannot be written, and when they can again.
     service: OnceLock<Box<dyn Fn(bool) + Send + Sync>>,
     failed: AtomicBool,
 }
 
 impl Hold {
+    fn wait_until_safe(&self, place: u64, patience: Duration) -> Result<(), Unrecorded> {
+        let deadline = Instant::now() + patience;
+        let mut guard = self.waiting.lock();
+        while self.safe.load(Ordering::Acquire) < place {
+            if self.failed.load(Ordering::Acquire)
+                || self.changed.wait_until(&mut guard, deadline).timed_out()
+            {
+                return Err(Unrecorded);
+            }
+        }
+        Ok(())
+    }
+
     /// Takes a connection's outgoing bytes, if every record about them is on the disk; else
     /// the connection is woken when more records are.
     pub fn take_outgoing(&self, conn: &Arc<Conn>, into: &mut Vec<u8>) -> Option<Outgoing> {
@@ -176,13 +293,18 @@ impl Hold {
 
 impl Notices for Hold {
     fn safe(&self, upto: u64) {
+        self.writes.open_up_to(upto);
         self.safe.fetch_max(upto, Ordering::AcqRel);
         let waiting = std::mem::take(&mut *self.waiting.lock());
+        self.changed.notify_all();
         waiting.iter().for_each(|conn| conn.wake());
     }
 
     fn service(&self, may: bool) {
         self.failed.store(!may, Ordering::Release);
+        // Taking the lock ensures that a waiter has either seen the change or is asleep by now.
+        drop(self.waiting.lock());
+        self.changed.notify_all();
         if let Some(service) = self.service.get() {
             service(may);
         }

@@ -18,3 +18,4 @@ pub mod scrape;
 pub mod sessions;
 pub mod source;
 pub mod status;
+mod write_gate;

@@ -19,8 +19,9 @@ use tokio::runtime::Handle;
 
 use super::super::handshakes;
 use super::Front;
-use crate::admin::Word;
+use crate::admin::{Answer, Word};
 use crate::auth::sasl::Refusal;
+use crate::error::Code;
 use crate::limits::READ_SAMPLE;
 use crate::net::{
     CloseReason, ConnectKind, FirstBytes, Flow, NetEvent, Outgoing, Peer, Service, TaskWaker, Verdict,
@@ -35,6 +36,7 @@ use crate::server::auth::logins::Token;
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::clients::fair_share::executor::OverLimitExecutor;
 use crate::server::runtime::CoreMessage;
+use crate::server::telemetry::audit::Audit;
 use crate::server::telemetry::source::WordSource;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
@@ -56,6 +58,33 @@ fn is_sample() -> bool {
 }
 
 impl Front {
+    #[inline]
+    fn required_audit(&self) -> Option<&Audit> {
+        self.hold.as_ref().and(self.audit.as_ref())
+    }
+
+    /// Answers a four-letter word, and records it as an administrative action if it changes something.
+    fn audited_word(&self, conn: &Conn, word: Word, answer: impl FnOnce() -> Answer) -> Answer {
+        let changes_state = matches!(word, Word::Crst | Word::Srst | Word::Stmk);
+        let Some(audit) = self.audit().filter(|_| changes_state) else { return answer() };
+        let address = Some(conn.peer.ip());
+        let code = if !self.words.allows(word) {
+            Code::NoAuth
+        } else if let Err(why) = audit.begin_admin(None, address, word.name(), "four-letter word") {
+            return Answer {
+                text: format!("{} is not executed because {why}.\n", word.name()),
+                permit: None,
+            };
+        } else if word.needs_serving() && self.serving().is_none() {
+            Code::SystemError
+        } else {
+            Code::Ok
+        };
+        let answer = answer();
+        audit.admin(None, address, word.name(), code, "four-letter word");
+        answer
+    }
+
     /// Does the throttle let this connect request pass?
     fn passes(&self, body: &[u8], now: Now) -> bool {
         let Some(throttle) = &self.throttle else {
@@ -220,7 +249,8 @@ impl Service for Front {
         let Some(word) = Word::parse(word) else { return WordAnswer::default() };
         self.metrics.stats.packets_received.inc();
         let source = WordSource::new(self, conn);
-        let answer = self.words.answer(word, argument, &source, clock::mono());
+        let answer =
+            self.audited_word(conn, word, || self.words.answer(word, argument, &source, clock::mono()));
         WordAnswer {
             bytes: answer.text.into_bytes(),
             until_sent: answer.permit.map(|permit| Box::new(permit) as Box<dyn Send>),
@@ -251,6 +281,9 @@ impl Service for Front {
 
     fn submit(&self, mut batch: Vec<CoreMessage>) {
         if let Some(serving) = self.present() {
+            if let Some(audit) = self.required_audit() {
+                return audit.submit(batch, &serving.core);
+            }
             match &serving.short {
                 Some(short) if batch.len() == 1 && !OverLimitExecutor::is_current() => {
                     batch.drain(..).for_each(|message| short.submit(message))
@@ -353,7 +386,12 @@ impl Service for Front {
         if conn.phase() != Phase::Fresh
             && let Some(serving) = self.present()
         {
-            serving.core.push(CoreMessage::Input(Input::Gone { conn: Arc::clone(conn) }));
+            let gone = CoreMessage::Input(Input::Gone { conn: Arc::clone(conn) });
+            match self.required_audit() {
+                // This must not overtake the connection's writes, which may be waiting for their records.
+                Some(audit) => audit.submit(vec![gone], &serving.core),
+                None => drop(serving.core.push(gone)),
+            }
         }
     }
 

@@ -1,0 +1,176 @@
+//! Limits on the text that a client can put into a record.
+//!
+//! A client chooses its digest names, its paths and its ACLs, and a record repeats them. Without limits, a small
+//! request could cause records thousands of times its size. Lengths are counted after escaping, and whatever is
+//! shortened says so.
+
+use std::borrow::Cow;
+
+use sha2::{Digest as _, Sha256};
+
+use super::layout::is_control;
+use crate::limits::{
+    AUDIT_ACL, AUDIT_DIGEST_NAME, AUDIT_DIGEST_NAMES, AUDIT_PATH, AUDIT_PROVEN_NAMES, AUDIT_TEXT,
+};
+use crate::types::decision::{Decision, Part};
+use crate::types::{Acl, Id};
+
+/// The most bytes that any layout needs for a character.
+fn width(c: char) -> usize {
+    if is_control(c) || matches!(c, '?' | '"' | '\\') { "\\u0000".len() } else { c.len_utf8() }
+}
+
+fn escaped_len(text: &str) -> usize {
+    text.chars().map(width).sum()
+}
+
+/// The part of `text` that fits into `limit`, unless all of it does.
+fn overlong(text: &str, limit: usize) -> Option<&str> {
+    let mut used = 0;
+    let (end, _) = text.char_indices().find(|(_, c)| {
+        used += width(*c);
+        used > limit
+    })?;
+    Some(&text[..end])
+}
+
+fn text(text: &str, limit: usize) -> Cow<'_, str> {
+    match overlong(text, limit) {
+        None => text.into(),
+        Some(start) => format!("{start}...({} bytes)", text.len()).into(),
+    }
+}
+
+/// A path as it is recorded. A long one ends with the hash of the whole path, so different znodes never share a name.
+pub fn path(path: &str) -> Cow<'_, str> {
+    let Some(start) = overlong(path, AUDIT_PATH) else { return path.into() };
+    let hash: String = Sha256::digest(path).iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("{start}...(sha256 {hash})").into()
+}
+
+/// An identity with a name of bounded length, and without the hash of a digest.
+fn identity(id: &Id) -> Id {
+    let name = match id.id.rsplit_once(':') {
+        Some((user, _)) if id.scheme == "digest" => format!("{}:x", text(user, AUDIT_DIGEST_NAME)),
+        _ => text(&id.id, AUDIT_TEXT).into_owned(),
+    };
+    Id { scheme: text(&id.scheme, AUDIT_DIGEST_NAME).into_owned(), id: name }
+}
+
+/// The identities that a record names, in their original order.
+///
+/// Anybody can add digest identities, so they have their own allowance and cannot displace an identity that was proven
+/// by SASL or TLS. The newest ones are preferred, so every identity appears at least in the record of its authentication.
+pub fn identities(all: &[Id]) -> Vec<Id> {
+    let mut digest_room = AUDIT_DIGEST_NAMES;
+    let mut proven_room = AUDIT_PROVEN_NAMES;
+    let mut named = Vec::new();
+    for id in all.iter().rev() {
+        let room = if id.scheme == "digest" { &mut digest_room } else { &mut proven_room };
+        if *room > 0 {
+            let id = identity(id);
+            *room = room.saturating_sub(id.scheme.len() + escaped_len(&id.id));
+            named.push(id);
+        }
+    }
+    named.reverse();
+    named
+}
+
+/// The first entries of an ACL, followed by `omitted:<count>:` if there are more.
+fn acl(entries: &[Acl]) -> Vec<Acl> {
+    const PUNCTUATION_AND_PERMISSIONS: usize = "\"::cdrwa\",".len();
+    let mut room = AUDIT_ACL;
+    let mut shown = Vec::new();
+    for entry in entries {
+        if room == 0 {
+            let omitted = entries.len() - shown.len();
+            shown.push(Acl { perms: 0, id: Id::new("omitted", omitted.to_string()) });
+            break;
+        }
+        let id = identity(&entry.id);
+        room =
+            room.saturating_sub(escaped_len(&id.scheme) + escaped_len(&id.id) + PUNCTUATION_AND_PERMISSIONS);
+        shown.push(Acl { perms: entry.perms, id });
+    }
+    shown
+}
+
+/// Calls `format` with a copy of `decision` in which every text is within its limit. The identities are the caller's
+/// job, because the user names are derived from them: see [`identities`].
+pub fn bounded<R>(decision: &Decision<'_>, format: impl FnOnce(&Decision<'_>) -> R) -> R {
+    let user = decision.who.user.map(|user| text(user, 2 * AUDIT_PROVEN_NAMES));
+    let principal = decision.who.principal.map(|principal| text(principal, AUDIT_TEXT));
+    let znode = decision.path.map(path);
+    let [asked, before, after] =
+        [decision.acl, decision.acl_before, decision.acl_after].map(|list| list.map(acl));
+    let paths: Vec<_> = decision.parts.iter().map(|part| path(part.path)).collect();
+    let parts: Vec<_> =
+        decision.parts.iter().zip(&paths).map(|(part, path)| Part { path, ..*part }).collect();
+    let values: Vec<_> = decision.extra.iter().map(|(key, value)| (*key, text(value, AUDIT_TEXT))).collect();
+    let extra: Vec<_> = values.iter().map(|(key, value)| (*key, &**value)).collect();
+    let mut bounded = Decision {
+        path: znode.as_deref(),
+        acl: asked.as_deref(),
+        acl_before: before.as_deref(),
+        acl_after: after.as_deref(),
+        parts: &parts,
+        extra: &extra,
+        ..*decision
+    };
+    bounded.who.user = user.as_deref();
+    bounded.who.principal = principal.as_deref();
+    format(&bounded)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::audit::Layout;
+    use crate::error::Code;
+    use crate::types::decision::{Operation, Who};
+
+    #[test]
+    fn a_record_is_bounded_whatever_its_texts_are() {
+        for filler in ["x", "\u{1b}", "?", "\"", "\u{2028}", "é"] {
+            let long = filler.repeat(100_000);
+            let ids = vec![Id::new("digest", format!("{long}:hash")); 50];
+            let list: Vec<_> =
+                ids.iter().map(|id| Acl { perms: 31, id: id.clone() }).cycle().take(200).collect();
+            let named = identities(&ids);
+            let who = Who { user: Some(&long), principal: Some(&long), identities: &named, ..Who::default() };
+            let decision = Decision {
+                acl: Some(&list),
+                acl_before: Some(&list),
+                acl_after: Some(&list),
+                extra: &[("detail", &long)],
+                ..Decision::new(who, Operation::Admin, Code::Ok, 0).at(&long)
+            };
+            for layout in [Layout::Java, Layout::Mrs, Layout::Json] {
+                let line = bounded(&decision, |decision| layout.line(decision));
+                assert!(line.len() < 64 << 10, "{layout:?}, {filler:?}: {} bytes", line.len());
+                assert!(line.contains("omitted:") && !line.contains(":hash"), "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn digest_names_do_not_displace_a_proven_name() {
+        let mut all = vec![Id::new("ip", "10.0.0.1"), Id::new("sasl", "alice")];
+        all.extend((0..200).map(|n| Id::new("digest", format!("filler{n}:hash"))));
+        let named = identities(&all);
+        assert_eq!(named[..2], all[..2]);
+        assert_eq!(named.last(), Some(&Id::new("digest", "filler199:x")));
+        assert!(named.len() < 30, "{named:?}");
+    }
+
+    #[test]
+    fn long_paths_stay_distinct() {
+        let start = "/a".repeat(AUDIT_PATH);
+        let one = format!("{start}/1");
+        let shortened = path(&one);
+        assert_ne!(shortened, path(&format!("{start}/2")));
+        assert_ne!(shortened, path(&shortened), "a znode can be named like another one's record");
+        assert_eq!(path("/short"), "/short");
+    }
+}

@@ -1,0 +1,196 @@
+//! Audit records of a write whose result is not known.
+//!
+//! Only the member that a client is connected to knows its user: a transaction carries just the session and the xid.
+//! That member normally records the write when it applies it. But a write can also be committed after the member has
+//! lost its leader or has been killed, and two kinds of record cover those cases:
+//!
+//! * [`Operation::WriteRequest`] is made before the write reaches the node. With `audit.required` the server lets the
+//!   write proceed only when this record is on disk.
+//! * [`Operation::WriteUnconfirmed`] is made when the node gives up waiting for a write that it has proposed or forwarded.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+
+use super::conn::Conn;
+use super::observe::Observe;
+use super::shared::Shared;
+use crate::auth::Identities;
+use crate::error::Code;
+use crate::limits::AUDITED_PARTS_PER_RECORD;
+use crate::proto::{MultiCursor, OpCode, Request as Decoded};
+use crate::types::CreateMode;
+use crate::types::decision::{Decision, Operation, Outcome, Part, Who};
+
+/// The operation that an op code asks for.
+pub fn operation_of(op: OpCode) -> Operation {
+    match op {
+        OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => Operation::Create,
+        OpCode::Delete | OpCode::DeleteContainer => Operation::Delete,
+        OpCode::SetData => Operation::SetData,
+        OpCode::SetAcl => Operation::SetAcl,
+        OpCode::Multi => Operation::Multi,
+        OpCode::Reconfig => Operation::Reconfig,
+        OpCode::GetData => Operation::GetData,
+        OpCode::Exists => Operation::Exists,
+        OpCode::GetChildren | OpCode::GetChildren2 | OpCode::GetAllChildrenNumber | OpCode::GetEphemerals => {
+            Operation::GetChildren
+        }
+        OpCode::GetAcl => Operation::GetAcl,
+        OpCode::Check => Operation::Check,
+        OpCode::MultiRead => Operation::MultiRead,
+        OpCode::Sync => Operation::Sync,
+        OpCode::CheckWatches
+        | OpCode::RemoveWatches
+        | OpCode::AddWatch
+        | OpCode::SetWatches
+        | OpCode::SetWatches2 => Operation::Watch,
+        OpCode::WhoAmI => Operation::WhoAmI,
+        OpCode::CreateSession => Operation::Connect,
+        OpCode::CloseSession => Operation::Close,
+        OpCode::Auth | OpCode::Sasl => Operation::Authenticate,
+        OpCode::Ping => Operation::Other,
+    }
+}
+
+/// Whose request it is.
+pub(super) fn who<'a>(conn: &Conn, identities: &'a Identities) -> Who<'a> {
+    Who { session: Some(conn.session_id()), address: Some(conn.peer.ip()), identities, ..Who::default() }
+}
+
+pub(super) fn part_operation(request: &Decoded<'_>) -> Operation {
+    match request {
+        Decoded::Create { .. } => Operation::Create,
+        Decoded::Delete { .. } => Operation::Delete,
+        Decoded::SetData { .. } => Operation::SetData,
+        _ => Operation::Check,
+    }
+}
+
+pub(super) fn mode_of(request: &Decoded<'_>) -> Option<CreateMode> {
+    match request {
+        Decoded::Create { flags, .. } => CreateMode::from_flags(*flags),
+        _ => None,
+    }
+}
+
+pub(super) fn part_of<'a>(request: &'a Decoded<'_>, code: Code) -> Part<'a> {
+    Part { operation: part_operation(request), path: request.path().unwrap_or_default(), code }
+}
+
+/// Adds the path, the mode and the ACL that a request asks for.
+pub(super) fn with_request<'a>(decision: Decision<'a>, request: &'a Decoded<'_>) -> Decision<'a> {
+    let acl = if let Decoded::SetAcl { acl, .. } = request { Some(acl.as_slice()) } else { None };
+    Decision { path: request.path(), mode: mode_of(request), acl, ..decision }
+}
+
+/// A client's request that changes znodes or the configuration.
+pub(super) struct Write<'a> {
+    pub conn: &'a Conn,
+    pub op: OpCode,
+    pub xid: i32,
+    /// The bytes after the request header.
+    pub record: &'a [u8],
+    pub identities: &'a Identities,
+}
+
+impl Write<'_> {
+    /// Describes what the client asked for, as one decision of `kind`, or as several for a long multi.
+    pub fn describe(&self, kind: Operation, mut report: impl FnMut(&Decision<'_>)) {
+        let cxid = format!("{:#x}", self.xid);
+        let extra = [("request", operation_of(self.op).record_name()), ("cxid", cxid.as_str())];
+        let decision = Decision::new(who(self.conn, self.identities), kind, Code::Ok, 0);
+        let base = Decision { outcome: Outcome::Invoked, extra: &extra, ..decision };
+        if self.op == OpCode::Multi {
+            return self.describe_parts(base, report);
+        }
+        let request = Decoded::of_record(self.op, self.record);
+        report(&request.as_ref().map_or(base, |request| with_request(base, request)));
+    }
+
+    fn describe_parts(&self, base: Decision<'_>, mut report: impl FnMut(&Decision<'_>)) {
+        let mut cursor = MultiCursor::default();
+        // A malformed multi has no effect, so the parts after the error do not matter.
+        let mut changes = std::iter::from_fn(|| cursor.next(self.record).ok().flatten())
+            .map(|part| part.request)
+            .filter(|request| part_operation(request) != Operation::Check)
+            .fuse();
+        loop {
+            let requests: Vec<_> = changes.by_ref().take(AUDITED_PARTS_PER_RECORD).collect();
+            if requests.is_empty() {
+                return;
+            }
+            let parts: Vec<_> = requests.iter().map(|request| part_of(request, Code::Ok)).collect();
+            report(&Decision { parts: &parts, ..base });
+        }
+    }
+}
+
+/// A write that was proposed or forwarded, kept until its result is recorded.
+///
+/// There are many ways for the node to give up on a request. Recording on drop covers all of them.
+pub(super) struct Asked {
+    /// The bytes after the request header.
+    pub record: Bytes,
+    /// What the connection had proven when the request arrived.
+    pub identities: Identities,
+    conn: Arc<Conn>,
+    op: OpCode,
+    xid: i32,
+    observer: Arc<dyn Observe>,
+    has_result: AtomicBool,
+}
+
+impl Asked {
+    /// `None` if there is no audit log, or if the request closes a session: that has records of its own.
+    #[inline]
+    pub fn new(
+        shared: &Shared,
+        conn: &Arc<Conn>,
+        op: OpCode,
+        xid: i32,
+        record: &Bytes,
+        identities: &Identities,
+    ) -> Option<Box<Asked>> {
+        (shared.audited() && op != OpCode::CloseSession).then(|| {
+            Box::new(Asked {
+                record: record.clone(),
+                identities: identities.clone(),
+                conn: Arc::clone(conn),
+                op,
+                xid,
+                observer: Arc::clone(&shared.observer),
+                has_result: AtomicBool::new(false),
+            })
+        })
+    }
+
+    pub fn set_result_recorded(&self) {
+        self.has_result.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Drop for Asked {
+    fn drop(&mut self) {
+        if *self.has_result.get_mut() {
+            return;
+        }
+        let write = Write {
+            conn: &self.conn,
+            op: self.op,
+            xid: self.xid,
+            record: &self.record,
+            identities: &self.identities,
+        };
+        write.describe(Operation::WriteUnconfirmed, |decision| {
+            self.observer.decided(Some(&self.conn), decision)
+        });
+    }
+}
+
+impl std::fmt::Debug for Asked {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Asked").field("op", &self.op).field("xid", &self.xid).finish_non_exhaustive()
+    }
+}

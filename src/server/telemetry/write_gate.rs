@@ -1,0 +1,96 @@
+//! Holds writes back until their audit records are on disk (`audit.required`).
+//!
+//! # Invariants
+//!
+//! * Messages reach the core in the order in which they were submitted. One queue serves all connections, so a read
+//!   cannot overtake its connection's write, and a resumed session cannot overtake its previous connection.
+//! * Waiting requests count as outstanding, so `globalOutstandingLimit` bounds the queue.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::server::runtime::{CoreMessage, Queue};
+
+struct Waiting {
+    /// The audit record that must be on disk first.
+    place: u64,
+    messages: Vec<CoreMessage>,
+    core: Arc<Queue<CoreMessage>>,
+}
+
+#[derive(Default)]
+struct State {
+    /// All records up to this place are on disk.
+    safe: u64,
+    waiting: VecDeque<Waiting>,
+}
+
+#[derive(Default)]
+pub struct WriteGate(Mutex<State>);
+
+impl WriteGate {
+    /// Passes `messages` to `core` once the record at `place` is on disk; 0 if they have no record.
+    pub fn submit(&self, place: u64, messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
+        let mut state = self.0.lock();
+        state.waiting.push_back(Waiting { place, messages, core: Arc::clone(core) });
+        state.release();
+    }
+
+    /// All records up to `place` are on disk.
+    pub fn open_up_to(&self, place: u64) {
+        let mut state = self.0.lock();
+        state.safe = state.safe.max(place);
+        state.release();
+    }
+
+    /// The last record that a waiting write needs.
+    pub fn last_place(&self) -> u64 {
+        self.0.lock().waiting.iter().map(|waiting| waiting.place).max().unwrap_or(0)
+    }
+}
+
+impl State {
+    fn release(&mut self) {
+        while self.waiting.front().is_some_and(|first| first.place <= self.safe)
+            && let Some(mut first) = self.waiting.pop_front()
+        {
+            first.core.push_all(&mut first.messages);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::replica::Input;
+    use crate::types::SessionId;
+
+    #[test]
+    fn nothing_passes_before_its_record_or_before_an_earlier_message() {
+        let gate = WriteGate::default();
+        let core = Arc::new(Queue::default());
+        let passed = || {
+            let mut messages = Vec::new();
+            core.take(&mut messages, Some(Duration::ZERO));
+            let number = |message| match message {
+                CoreMessage::Input(Input::CloseSession(id)) => id.0,
+                _ => unreachable!("nothing else was submitted"),
+            };
+            messages.into_iter().map(number).collect::<Vec<_>>()
+        };
+        for (number, place) in [(1, 0), (2, 5), (3, 0), (4, 4), (5, 6)] {
+            gate.submit(place, vec![CoreMessage::Input(Input::CloseSession(SessionId(number)))], &core);
+        }
+        assert_eq!((passed(), gate.last_place()), (vec![1], 6));
+        gate.open_up_to(4);
+        assert_eq!(passed(), Vec::<i64>::new());
+        gate.open_up_to(5);
+        assert_eq!(passed(), [2, 3, 4]);
+        gate.open_up_to(6);
+        assert_eq!((passed(), gate.last_place()), (vec![5], 0));
+    }
+}
