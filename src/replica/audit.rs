@@ -1,13 +1,12 @@
-//! What was decided, for the audit: every write, and everything that was refused.
+//! Reports every write and every refusal to the audit trail.
 //!
 //! # Invariants
 //!
-//! * Nothing here runs unless somebody audits ([`Shared::audited`]).
-//! * A decision is told before its reply is among the bytes that may leave.
-//! * A multi that was done tells each of its parts but checks; one that failed tells itself
-//!   once, with its parts beside (`AuditHelper`).
+//! * Nothing here runs unless the server audits ([`Shared::audited`]).
+//! * A decision is reported before its reply is queued, so the connection can wait for the record.
+//! * As in ZooKeeper's `AuditHelper`, a successful multi has a record for each part other than a check, and a failed
+//!   multi has one record.
 
-pub use super::audited_write::operation_of;
 use super::audited_write::{Asked, Write, mode_of, part_of, part_operation, who, with_request};
 use super::conn::Conn;
 use super::read::ask::{Ask, Holder};
@@ -27,7 +26,7 @@ pub(super) fn acl_of(tree: &Tree, txn: &Txn) -> Option<AclList> {
     tree.get(path).map(|node| node.acl().clone())
 }
 
-/// A transaction is in the tree. The parts of a multi that was done are told by [`parts_applied`].
+/// Reports an applied transaction. The parts of a successful multi are reported by [`parts_applied`].
 pub(super) fn applied(
     shared: &Shared,
     pending: &Pending,
@@ -43,7 +42,7 @@ pub(super) fn applied(
     let origin = match source {
         Source::Client(origin) => origin,
         Source::Own => return own_delete(shared, record, applied),
-        // Told where its client is.
+        // The member that the client is connected to records it.
         Source::Elsewhere | Source::Queued | Source::Confirms(_) => return,
     };
     let Some(asked) = &origin.asked else { return };
@@ -61,7 +60,7 @@ pub(super) fn applied(
     }
 }
 
-/// The next parts of a multi are in the tree, with these results and changes. `told` is where they begin in the request.
+/// Reports the next applied parts of a multi. `told` is their position in the request.
 pub(super) fn parts_applied(
     shared: &Shared,
     pending: &Pending,
@@ -144,7 +143,7 @@ fn failed_multi(shared: &Shared, origin: &Origin, base: Decision<'_>, asked: &As
     shared.decided(Some(&origin.conn), &decision);
 }
 
-/// ZooKeeper finds the mode of a part by its final path, and has none of TTL parts.
+/// ZooKeeper finds the mode of a part by its final path, and records none for TTL parts.
 fn tells_mode(txn: &Txn, request: &Decoded<'_>) -> bool {
     match (txn, request) {
         (_, Decoded::Create { kind: CreateKind::Ttl(_), .. }) => false,
@@ -153,7 +152,7 @@ fn tells_mode(txn: &Txn, request: &Decoded<'_>) -> bool {
     }
 }
 
-/// A write that did not become a transaction of its own: what it asked is all there is.
+/// Reports a failed write from its request, since an error transaction has no details.
 fn failed(shared: &Shared, conn: &Conn, base: Decision<'_>, request: Option<&Decoded<'_>>, code: Code) {
     let decision = Decision { code, outcome: Outcome::of(code), ..base };
     shared.decided(Some(conn), &request.map_or(decision, |request| with_request(decision, request)));
@@ -172,7 +171,7 @@ pub fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>)) {
     write.describe(Operation::WriteRequest, report);
 }
 
-/// A request is refused before it became a transaction, or is none.
+/// Reports a request that is refused without a transaction.
 pub(super) fn refused(shared: &Shared, request: &Request, code: Code) {
     let Some(op) = request.op else { return };
     let base = Decision::new(who(&request.conn, &request.identities), operation_of(op), code, 0);
@@ -232,8 +231,8 @@ impl DeniedParts {
     }
 }
 
-/// Ephemerals that went with their session, in the order in which they went; those that a
-/// transaction names and that were gone before are told as failed (`DataTree.deleteNodes`).
+/// Reports the ephemerals that were deleted with their session, in order. A path that the transaction lists but that
+/// no longer existed is reported as failed (`DataTree.deleteNodes`).
 pub(super) fn ephemerals<'p>(
     shared: &Shared,
     header: &TxnHeader,
@@ -265,7 +264,7 @@ fn deleted(part: &SubTxn) -> Option<&str> {
     if let Txn::Delete { path } = &part.txn { Some(path) } else { None }
 }
 
-/// A container or a znode past its time: deleted by the server itself.
+/// Reports the server's own delete of a container or an expired TTL node.
 fn own_delete(shared: &Shared, record: &Record, applied: &Applied) {
     if let Txn::Delete { path } = &record.txn {
         let zxid = Some(record.header.zxid);
