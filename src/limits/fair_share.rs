@@ -28,3 +28,10 @@ pub const LIMIT_NAMED_EVERY_MS: u64 = 10_000;
 /// How much nicer than others the thread of connections over a limit is. It gets a third of their processor time: with
 /// less, pings would wait, and so would a write while this thread reads the tree.
 pub const OVER_LIMIT_NICENESS: i32 = 5;
+
+/// How many times its limit of `watches` a connection may hold through setWatches. A client cannot be told that a
+/// restored watch was refused, so there is a margin for watches that it set under an earlier, higher limit.
+pub const RESTORED_WATCHES_FACTOR: u64 = 2;
+
+/// setWatches requests of a connection that are exempt from rates. Java's client sends one for each 128 KiB of paths.
+pub const FREE_SET_WATCHES: u32 = 256;

@@ -1,50 +1,239 @@
-//! Limits on what lies at and below a znode (`limit.<name>.znodes`, `limit.<name>.stored`).
+//! Limits on the size of a subtree (`limit.<name>.znodes`, `limit.<name>.stored`).
 //!
-//! # Invariants
+//! A write is judged by the counts that the tree keeps plus the [`PendingGrowth`] of the writes that were admitted before
+//! it, which include the earlier parts of its own multi. Its cost does not depend on the size of the subtree.
 //!
-//! * They are judged by the counts that the tree keeps, so a write costs the same however much lies there. What is under
-//!   way is not among them: a limit can be exceeded by that.
-//! * Nothing is ever refused that takes less than before, and nothing of a super user.
+//! A write that does not add anything is never refused. Space that the server frees itself (ephemerals of a closed
+//! session, empty containers, expired TTL znodes) becomes available when that transaction is applied.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::config::fair_share::{Limit, Subject};
 use crate::tree::{QuotaExceeded, QuotaKind, Tree};
 use crate::types::path::{self, is_at_or_below};
+use crate::types::{Usage, Zxid};
 use parking_lot::RwLock;
 
-/// The limits in force. They change while the server runs.
+/// The limits in force, by the root of their subtree. They change while the server runs.
 #[derive(Clone, Debug, Default)]
-pub struct SubtreeLimits(Arc<RwLock<Vec<Limit>>>);
+pub struct SubtreeLimits(Arc<RwLock<BTreeMap<Arc<str>, Capacity>>>);
+
+/// The strictest limits of one subtree.
+#[derive(Clone, Copy, Debug, Default)]
+struct Capacity {
+    znodes: Option<u64>,
+    bytes: Option<u64>,
+}
+
+/// A change in the size of a subtree. It is negative where space is freed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Growth {
+    pub znodes: i64,
+    pub bytes: i64,
+}
 
 impl SubtreeLimits {
-    /// These limits.
+    /// Starts with the limits of a configuration.
     pub fn new(limits: &[Limit]) -> SubtreeLimits {
         let all = SubtreeLimits::default();
         all.set(limits);
         all
     }
 
-    /// Those of them that are about what lies in the tree.
+    /// Replaces the limits. Those that do not restrict the size of a subtree are ignored.
     pub fn set(&self, limits: &[Limit]) {
-        let stored = |limit: &&Limit| limit.figures.znodes.or(limit.figures.stored).is_some();
-        *self.0.write() = limits.iter().filter(stored).cloned().collect();
+        let mut subtrees = BTreeMap::<Arc<str>, Capacity>::new();
+        for Limit { subject, figures, .. } in limits {
+            if let Subject::Path(root) = subject
+                && figures.znodes.or(figures.stored).is_some()
+            {
+                let capacity = subtrees.entry(root.as_str().into()).or_default();
+                capacity.znodes = capacity.znodes.into_iter().chain(figures.znodes).min();
+                capacity.bytes = capacity.bytes.into_iter().chain(figures.stored).min();
+            }
+        }
+        *self.0.write() = subtrees;
     }
 
-    /// The first limit that so many more znodes and bytes at a path would exceed.
-    pub(super) fn excess(&self, tree: &Tree, path: &str, bytes: i64, znodes: i64) -> Option<QuotaExceeded> {
-        self.0.read().iter().find_map(|limit| {
-            let Subject::Path(top) = &limit.subject else { return None };
-            let used = is_at_or_below(path, top).then(|| tree.usage(top).unwrap_or_default())?;
-            let excess = |kind, used: u64, more: i64, most: Option<u64>| {
-                let usage = used.saturating_add_signed(more);
-                let most = most.filter(|most| more > 0 && usage > *most)?;
-                let [usage, limit] = [usage, most].map(|n| i64::try_from(n).unwrap_or(i64::MAX));
+    /// The first limit that a write to `path` would exceed.
+    pub(super) fn excess(
+        &self,
+        tree: &Tree,
+        pending: &PendingGrowth,
+        path: &str,
+        growth: Growth,
+    ) -> Option<QuotaExceeded> {
+        let subtrees = self.0.read();
+        subtrees.iter().filter(|(root, _)| is_at_or_below(path, root)).find_map(|(root, capacity)| {
+            let used = pending.usage_after(tree, root);
+            let check = |kind, used: u64, added: i64, limit: Option<u64>| {
+                let usage = used.saturating_add_signed(added);
+                let limit = limit.filter(|limit| added > 0 && usage > *limit)?;
+                let [usage, limit] = [usage, limit].map(|n| i64::try_from(n).unwrap_or(i64::MAX));
                 let namespace = path::top(path).unwrap_or_default().to_owned();
-                Some(QuotaExceeded { quota_path: top.clone(), namespace, kind, hard: true, usage, limit })
+                Some(QuotaExceeded {
+                    quota_path: root.to_string(),
+                    namespace,
+                    kind,
+                    hard: true,
+                    usage,
+                    limit,
+                })
             };
-            excess(QuotaKind::Count, used.znodes, znodes, limit.figures.znodes)
-                .or_else(|| excess(QuotaKind::Bytes, used.bytes, bytes, limit.figures.stored))
+            check(QuotaKind::Count, used.znodes, growth.znodes, capacity.znodes)
+                .or_else(|| check(QuotaKind::Bytes, used.bytes, growth.bytes, capacity.bytes))
         })
+    }
+
+    /// Counts an admitted write to `path` in every limited subtree that contains it.
+    pub(super) fn record(
+        &self,
+        tree: &Tree,
+        pending: &mut PendingGrowth,
+        zxid: Zxid,
+        path: &str,
+        growth: Growth,
+    ) {
+        for root in self.0.read().keys().filter(|root| is_at_or_below(path, root)) {
+            pending.add(tree, zxid, root, growth);
+        }
+    }
+}
+
+impl Growth {
+    fn add(&mut self, other: Growth) {
+        self.znodes += other.znodes;
+        self.bytes += other.bytes;
+    }
+
+    fn reversed(self) -> Growth {
+        Growth { znodes: -self.znodes, bytes: -self.bytes }
+    }
+
+    fn applied_to(self, usage: Usage) -> Usage {
+        Usage {
+            znodes: usage.znodes.saturating_add_signed(self.znodes),
+            bytes: usage.bytes.saturating_add_signed(self.bytes),
+        }
+    }
+}
+
+/// What the transactions that are admitted but not yet applied add to the limited subtrees.
+#[derive(Debug, Default)]
+pub(super) struct PendingGrowth {
+    /// One entry for each transaction and subtree, oldest first.
+    entries: VecDeque<Entry>,
+    /// The subtrees that have entries.
+    subtrees: BTreeMap<Arc<str>, PendingSubtree>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    zxid: Zxid,
+    root: Arc<str>,
+    growth: Growth,
+}
+
+#[derive(Debug, Default)]
+struct PendingSubtree {
+    entries: usize,
+    /// The sum of its entries.
+    total: Growth,
+    /// [`PendingGrowth::usage_after`] as of the last write that was admitted.
+    last_usage: Usage,
+}
+
+impl PendingGrowth {
+    /// The size of a subtree when all admitted writes are applied.
+    fn usage_after(&self, tree: &Tree, root: &str) -> Usage {
+        let applied = || tree.usage(root).unwrap_or_default();
+        match self.subtrees.get(root) {
+            None => applied(),
+            Some(pending) if tree.is_whole() => pending.total.applied_to(applied()),
+            // A long multi is applied in steps. Until the last one, its parts are in the tree and in `total` as well.
+            Some(pending) => pending.last_usage,
+        }
+    }
+
+    fn add(&mut self, tree: &Tree, zxid: Zxid, root: &Arc<str>, growth: Growth) {
+        let usage = growth.applied_to(self.usage_after(tree, root));
+        let subtree = self.subtrees.entry(Arc::clone(root)).or_default();
+        subtree.last_usage = usage;
+        subtree.total.add(growth);
+        let mut of_transaction = self.entries.iter_mut().rev().take_while(|entry| entry.zxid == zxid);
+        if let Some(entry) = of_transaction.find(|entry| entry.root == *root) {
+            entry.growth.add(growth);
+        } else {
+            subtree.entries += 1;
+            self.entries.push_back(Entry { zxid, root: Arc::clone(root), growth });
+        }
+    }
+
+    /// The tree's own counts now include all transactions up to `zxid`.
+    pub fn applied(&mut self, zxid: Zxid) {
+        while self.entries.front().is_some_and(|entry| entry.zxid <= zxid)
+            && let Some(entry) = self.entries.pop_front()
+        {
+            self.subtract(&entry);
+        }
+    }
+
+    /// The newest transaction, `zxid`, has failed and changes nothing.
+    pub fn undo(&mut self, zxid: Zxid) {
+        while self.entries.back().is_some_and(|entry| entry.zxid == zxid)
+            && let Some(entry) = self.entries.pop_back()
+        {
+            if let Some(subtree) = self.subtract(&entry) {
+                subtree.last_usage = entry.growth.reversed().applied_to(subtree.last_usage);
+            }
+        }
+    }
+
+    /// Takes an entry out of the total of its subtree. Returns the subtree if it has further entries.
+    fn subtract(&mut self, entry: &Entry) -> Option<&mut PendingSubtree> {
+        let subtree = self.subtrees.get_mut(&entry.root).expect("every entry belongs to a subtree");
+        subtree.total.add(entry.growth.reversed());
+        subtree.entries -= 1;
+        if subtree.entries == 0 {
+            self.subtrees.remove(&entry.root);
+        }
+        self.subtrees.get_mut(&entry.root)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::fair_share::Figures;
+    use crate::tree::TreeConfig;
+
+    const ONE_ZNODE: Growth = Growth { znodes: 1, bytes: 0 };
+
+    fn znodes(root: &str, znodes: u64) -> Limit {
+        let figures = Figures { znodes: Some(znodes), ..Figures::default() };
+        Limit { name: format!("at-most-{znodes}"), subject: Subject::Path(root.to_owned()), figures }
+    }
+
+    #[test]
+    fn a_write_counts_until_it_is_applied_or_undone() {
+        let tree = Tree::new(TreeConfig::default());
+        let limits = SubtreeLimits::new(&[znodes("/a", 9), znodes("/a", 3), znodes("/a/b", 9)]);
+        let mut pending = PendingGrowth::default();
+        for (zxid, path) in [(1, "/a"), (2, "/a/b"), (2, "/a/b/c"), (2, "/other")] {
+            assert_eq!(limits.excess(&tree, &pending, path, ONE_ZNODE), None);
+            limits.record(&tree, &mut pending, Zxid(zxid), path, ONE_ZNODE);
+        }
+        let excess = limits.excess(&tree, &pending, "/a/d", ONE_ZNODE).unwrap();
+        assert_eq!((excess.usage, excess.limit), (4, 3));
+        assert_eq!(pending.entries.len(), 3, "the parts of a multi share their entries");
+
+        pending.undo(Zxid(2));
+        assert_eq!(
+            (pending.usage_after(&tree, "/a").znodes, pending.usage_after(&tree, "/a/b").znodes),
+            (1, 0)
+        );
+        pending.applied(Zxid(1));
+        assert!(pending.entries.is_empty() && pending.subtrees.is_empty());
     }
 }

@@ -16,6 +16,7 @@ mod reconnect;
 mod rights;
 mod roles;
 mod sessions;
+mod subtree_limits;
 mod writes;
 
 use super::*;

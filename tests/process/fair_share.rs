@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 
 use oxkeeper::auth::{DigestAlgorithm, generate_digest};
 use oxkeeper::error::Code;
-use oxkeeper::proto::{AddWatchMode, OpCode, Proof, Request};
+use oxkeeper::proto::{AddWatchMode, CreateKind, MultiOp, OpCode, Proof, Request, SetWatches};
+use oxkeeper::types::Acl;
 use rustix::process::Signal;
 
-use crate::support::{Server, Spec, ox};
+use crate::support::{Server, Spec, fourlw, ox};
 use crate::wire::{Wire, set_record};
 
 const EPHEMERAL: i32 = 1;
@@ -254,4 +255,146 @@ fn a_connection_that_goes_over_its_limit_again_and_again_loses_no_answer() {
         assert!(replies.iter().all(|reply| reply.err == 0) && replies.is_sorted_by_key(|reply| reply.xid));
     }
     server.logged("limit.batch: requests have to wait");
+}
+
+/// Appends a request with `extra` bytes after its record.
+fn put(wire: &mut Wire, out: &mut Vec<u8>, op: OpCode, request: &Request<'_>, extra: &[u8]) {
+    let mut frame = Vec::new();
+    wire.put(&mut frame, op, |_| {});
+    request.encode_record(&mut frame);
+    frame.extend_from_slice(extra);
+    out.extend_from_slice(&u32::try_from(frame.len() - 4).unwrap().to_be_bytes());
+    out.extend_from_slice(&frame[4..]);
+}
+
+fn with_five_watches() -> (Server, Wire) {
+    let server = start(&["limit.w.who=ip:*".to_owned(), "limit.w.watches=5".to_owned()]);
+    let wire = Wire::connect(server.port(), 30_000).unwrap();
+    (server, wire)
+}
+
+fn watch_count(server: &Server) -> usize {
+    fourlw::value(&server.ask("mntr"), "zk_watch_count").unwrap().parse().unwrap()
+}
+
+#[test]
+fn watches_are_limited_however_they_are_encoded_or_pipelined() {
+    let (server, mut setup) = with_five_watches();
+    let paths: Vec<String> = (0..20).map(|n| format!("/n{n}")).collect();
+    for path in paths.iter().map(String::as_str).chain(["/n"]) {
+        assert_eq!(setup.create(path, b"", 0).unwrap(), 0);
+    }
+    let reads = [OpCode::Exists, OpCode::GetData, OpCode::GetChildren, OpCode::GetChildren2];
+    let endings = reads.into_iter().flat_map(|op| [(op, &[1][..]), (op, &[2]), (op, &[1, 0])]);
+    let recursive = (OpCode::AddWatch, &[0, 0, 0, 1][..]);
+    for (op, ending) in endings.chain([recursive]) {
+        let mut wire = Wire::connect(server.port(), 30_000).unwrap();
+        // The reads wait for this write, so none has set its watch when the last one arrives.
+        let mut out = sets(&mut wire, 1);
+        for path in &paths {
+            put(&mut wire, &mut out, op, &Request::GetAcl { path: path.into() }, ending);
+        }
+        wire.send(&out).unwrap();
+        let expected = [vec![0; 1 + 5], vec![Code::ThrottledOp.number(); 15]].concat();
+        assert_eq!(codes(&mut wire, 21), expected, "{op:?} {ending:?}");
+    }
+}
+
+#[test]
+fn pipelined_reads_that_repeat_a_watch_are_not_refused() {
+    let (_server, mut wire) = with_five_watches();
+    assert_eq!(wire.create("/n", b"", 0).unwrap(), 0);
+    let mut out = sets(&mut wire, 1);
+    for _ in 0..30 {
+        put(&mut wire, &mut out, OpCode::GetData, &Request::GetData { path: "/n".into(), watch: true }, &[]);
+    }
+    wire.send(&out).unwrap();
+    assert_eq!(codes(&mut wire, 31), [0; 31]);
+}
+
+#[test]
+fn a_multi_read_sets_no_watches() {
+    let (server, mut wire) = with_five_watches();
+    let part = MultiOp { op: OpCode::GetData, request: Request::GetData { path: "/".into(), watch: true } };
+    assert_eq!(wire.request(OpCode::MultiRead, &Request::MultiRead(vec![part])).unwrap().err, 0);
+    assert_eq!(watch_count(&server), 0);
+}
+
+#[test]
+fn a_connection_may_restore_twice_its_watches_and_is_closed_beyond_that() {
+    let (server, mut wire) = with_five_watches();
+    let restore = |numbers: std::ops::Range<u32>| {
+        let exist = numbers.map(|n| format!("/missing{n}").into()).collect();
+        Request::SetWatches(SetWatches { exist, ..SetWatches::default() })
+    };
+    assert_eq!(wire.request(OpCode::SetWatches2, &restore(0..6)).unwrap().err, 0);
+    assert_eq!(wire.request(OpCode::SetWatches2, &restore(6..10)).unwrap().err, 0);
+    assert_eq!(watch_count(&server), 10);
+    assert!(wire.request(OpCode::SetWatches2, &restore(10..11)).is_err());
+    server.logged("limit.w: a connection that restores too many watches is closed");
+    let resumed = Wire::resume(server.port(), 30_000, wire.session, wire.password).unwrap();
+    assert_eq!(resumed.session, wire.session, "the session survives");
+}
+
+fn with_limited_subtree(limit: &str) -> (Server, Wire) {
+    let server = start(&["limit.j.path=/jobs", limit, "extendedTypesEnabled=true"].map(str::to_owned));
+    let mut wire = Wire::connect(server.port(), 30_000).unwrap();
+    assert_eq!(wire.create("/jobs", b"", 0).unwrap(), 0);
+    (server, wire)
+}
+
+fn create_job(kind: CreateKind, flags: i32, number: usize) -> MultiOp<'static> {
+    let path = format!("/jobs/{number}").into();
+    let request = Request::Create { kind, path, data: Some(&[0; 100]), acl: vec![Acl::open()], flags };
+    MultiOp { op: kind.op(), request }
+}
+
+#[test]
+fn every_kind_of_create_counts_in_a_multi_and_in_a_pipeline() {
+    let plain = [0, EPHEMERAL, 2, 3].map(|flags| (CreateKind::Create, flags));
+    let others = [(CreateKind::Create2, 0), (CreateKind::Container, 4), (CreateKind::Ttl(3_600_000), 5)];
+    for limit in ["limit.j.znodes=11", "limit.j.stored=1000"] {
+        let (_server, mut wire) = with_limited_subtree(limit);
+        for (kind, flags) in plain.into_iter().chain(others) {
+            let parts = |count| (0..count).map(move |n| create_job(kind, flags, n));
+            for count in [11, 3000] {
+                wire.request(OpCode::Multi, &Request::Multi(parts(count).collect())).unwrap();
+                assert_eq!(wire.children("/jobs").unwrap().len(), 0, "{limit} {kind:?} {flags}");
+            }
+            let mut out = Vec::new();
+            parts(30).for_each(|part| put(&mut wire, &mut out, part.op, &part.request, &[]));
+            wire.send(&out).unwrap();
+            let expected = [vec![0; 10], vec![Code::QuotaExceeded.number(); 20]].concat();
+            assert_eq!(codes(&mut wire, 30), expected, "{limit} {kind:?} {flags}");
+            let deletes = wire.children("/jobs").unwrap().iter().map(|name| delete_job(name)).collect();
+            wire.request(OpCode::Multi, &Request::Multi(deletes)).unwrap();
+        }
+    }
+}
+
+fn delete_job(name: &str) -> MultiOp<'static> {
+    MultiOp {
+        op: OpCode::Delete,
+        request: Request::Delete { path: format!("/jobs/{name}").into(), version: -1 },
+    }
+}
+
+#[test]
+fn a_multi_may_use_the_space_that_it_frees_and_no_more() {
+    let (_server, mut wire) = with_limited_subtree("limit.j.stored=200");
+    let create = |number| create_job(CreateKind::Create, 0, number);
+    wire.request(OpCode::Multi, &Request::Multi(vec![create(0), create(1)])).unwrap();
+    wire.request(OpCode::Multi, &Request::Multi(vec![delete_job("0"), create(2)])).unwrap();
+    assert_eq!(wire.children("/jobs").unwrap(), ["1", "2"]);
+
+    let set = |path: &'static str, data: &'static [u8]| MultiOp {
+        op: OpCode::SetData,
+        request: Request::SetData { path: path.into(), data: Some(data), version: -1 },
+    };
+    let too_much = vec![set("/jobs/1", b""), set("/jobs/2", &[0; 160]), set("/jobs", &[0; 60])];
+    wire.request(OpCode::Multi, &Request::Multi(too_much)).unwrap();
+    assert_eq!(wire.get("/jobs/2").unwrap().unwrap().len(), 100);
+    wire.request(OpCode::Multi, &Request::Multi(vec![set("/jobs/1", b""), set("/jobs/2", &[0; 200])]))
+        .unwrap();
+    assert_eq!(wire.get("/jobs/2").unwrap().unwrap().len(), 200);
 }

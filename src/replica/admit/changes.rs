@@ -19,6 +19,7 @@
 
 use crate::error::Code;
 use crate::limits::{CHANGES_AT_ONCE, CHANGES_KEPT};
+use crate::replica::subtree_limits::PendingGrowth;
 use crate::tree::{AclList, NodeView, Tree, digest};
 use crate::types::{Owner, StatPersisted, Zxid};
 use foldhash::fast::FixedState;
@@ -125,6 +126,8 @@ pub struct OutstandingChanges {
     recorded: usize,
     /// The undo list of the last multi, kept for its capacity.
     spare: Vec<Undo>,
+    /// What the changes add to the subtrees that have a limit.
+    pub growth: PendingGrowth,
 }
 
 impl Change {
@@ -348,6 +351,9 @@ impl OutstandingChanges {
     /// Undoes up to `most` changes since the mark; true when none is left.
     pub fn undo(&mut self, mark: &mut Mark, most: usize) -> bool {
         self.recorded = self.recorded.saturating_sub(self.order.len().saturating_sub(mark.order));
+        if let Some(&(zxid, _)) = self.order.get(mark.order) {
+            self.growth.undo(zxid);
+        }
         self.order.truncate(mark.order);
         self.digest = mark.digest;
         for undo in mark.undo.drain(mark.undo.len().saturating_sub(most)..).rev() {
@@ -391,6 +397,7 @@ impl OutstandingChanges {
 
     /// Marks the changes of an applied transaction for removal, and returns their number.
     pub fn applied(&mut self, zxid: Zxid) -> usize {
+        self.growth.applied(zxid);
         let going = self.going;
         while let Some((at, session, znodes)) = self.ends.front().copied()
             && at <= zxid

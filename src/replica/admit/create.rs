@@ -72,6 +72,7 @@ impl Admission<'_> {
         let node = self.new_node(&path, new.data, list, self.new_owner(new.kind, mode));
         let parent = (parent_path, from, parent.into_owned());
         self.note_create((&path, at, node), parent, cversion, mark);
+        self.record_growth(&path, len, 1);
         let ephemeral = mode.is_ephemeral() && matches!(new.kind, CreateKind::Create | CreateKind::Create2);
         let body =
             CreateTxn { path, data: share(frame, new.data), acl, ephemeral, parent_cversion: cversion };

@@ -26,6 +26,7 @@ pub(super) use txn_pool::TxnPool;
 use super::config::ReplicaConfig;
 use super::observe::{Event, Observe};
 use super::store::Store;
+use super::subtree_limits::Growth;
 use crate::auth::rules::rule;
 use crate::auth::{AclChecks, Caller, fix_up, is_super};
 use crate::error::Code;
@@ -220,7 +221,9 @@ impl Admission<'_> {
     }
 
     fn quota(&self, path: &str, bytes: i64, count: i64) -> Result<(), Refusal> {
-        if let Some(excess) = self.config.subtree_limits.excess(&self.store.tree, path, bytes, count)
+        let growth = Growth { znodes: count, bytes };
+        let pending = &self.outstanding.growth;
+        if let Some(excess) = self.config.subtree_limits.excess(&self.store.tree, pending, path, growth)
             && !is_super(self.identities)
         {
             self.observer.note(&Event::QuotaExceeded(&excess));
@@ -236,6 +239,18 @@ impl Admission<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Counts a write that has passed all checks against the limits of its subtrees.
+    fn record_growth(&mut self, path: &str, bytes: i64, znodes: i64) {
+        let growth = Growth { znodes, bytes };
+        self.config.subtree_limits.record(
+            &self.store.tree,
+            &mut self.outstanding.growth,
+            self.zxid,
+            path,
+            growth,
+        );
     }
 
     fn may_grow(&self) -> Result<(), Refusal> {

@@ -28,7 +28,9 @@ impl Admission<'_> {
             return Err(Code::NotEmpty.into());
         }
         self.room.reserve_operation(path, 0)?;
+        let freed = node.data_len;
         let (parent, digest) = (parent.into_owned(), node.digest);
+        self.record_growth(path, -freed, -1);
         self.note_delete((path, at, digest), (parent_path, from, parent), mark);
         Ok(SubTxn { kind: kind::DELETE, txn: Txn::Delete { path: self.txn_pool.path(path) } })
     }
@@ -80,7 +82,8 @@ impl Admission<'_> {
             self.require(&node.acl, OpCode::SetData)?;
         }
         let len = data.map_or(0, <[u8]>::len) as i64;
-        self.quota(path, len - node.data_len, 0)?;
+        let added = len - node.data_len;
+        self.quota(path, added, 0)?;
         let version = next_version(node.stat.version, version)?;
         self.may_grow()?;
         self.room.reserve_operation(path, 4 + len as usize)?;
@@ -89,6 +92,7 @@ impl Admission<'_> {
         let owned = if let Cow::Owned(node) = node { Some(node) } else { None };
         let new = NewData { zxid: self.zxid, mtime: self.wall_ms, version, digest, len };
         self.outstanding.put_data(path, spot, owned, new, mark);
+        self.record_growth(path, added, 0);
         let txn = Txn::SetData { path: self.txn_pool.path(path), data: share(frame, data), version };
         Ok(SubTxn { kind: kind::SET_DATA, txn })
     }

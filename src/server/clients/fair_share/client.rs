@@ -18,8 +18,11 @@ use super::keep_alive::{KeepAlive, Liveness, Reception};
 use super::meter::{Cost, Meter};
 use super::request::{Asked, operation};
 use super::rules::Rules;
+use super::watches::{Fit, NewWatches, PendingWatches, WatchUsage};
 use crate::auth::{Identities, Providers, is_super};
-use crate::limits::{QUEUED_BYTES, RELEASED_AT_ONCE, RELEASED_EVERY_MS, RESERVED_AHEAD_MS};
+use crate::limits::{
+    BUSY_RETRY_MS, FREE_SET_WATCHES, QUEUED_BYTES, RELEASED_AT_ONCE, RELEASED_EVERY_MS, RESERVED_AHEAD_MS,
+};
 use crate::proto::OpCode;
 use crate::types::Instant;
 
@@ -50,6 +53,9 @@ pub struct State {
     decision: Option<Turn>,
     /// The meter that most recently made this queue wait.
     bottleneck: Option<Arc<Meter>>,
+    pending_watches: PendingWatches,
+    /// The setWatches requests that were exempt from rates so far.
+    free_set_watches: u32,
     /// Signs of life of the connection.
     pub keep_alive: KeepAlive,
     /// Whether the release loop will visit this connection.
@@ -65,6 +71,9 @@ pub enum Turn {
     NotBefore(Instant),
     /// Never, because it would exceed the limit on watches.
     Refused,
+    /// Never, because it restores far more watches than the limit allows. Clients ignore an error in the reply to
+    /// setWatches and would wait for events that never come, so the connection has to be closed.
+    Disconnect,
 }
 
 impl Client {
@@ -154,17 +163,17 @@ impl Client {
         &self,
         state: &mut State,
         asked: &Asked,
-        watches: impl FnOnce() -> usize,
+        watch_usage: impl FnOnce() -> WatchUsage,
         now: Instant,
     ) -> Turn {
-        if asked.watches
-            && let Some(most) = state.meters.iter().filter_map(|m| m.rule.limit.figures.watches).min()
-            && watches() as u64 >= most
+        if let Some(turn) = asked.watches.and_then(|new| state.check_watches(new, watch_usage, now)) {
+            return turn;
+        }
+        // A client that has lost its server should not also have to wait for the events that it missed.
+        if matches!(asked.watches, Some(NewWatches::Restored(_))) && state.free_set_watches < FREE_SET_WATCHES
         {
-            for meter in state.meters.iter().filter(|m| m.rule.limit.figures.watches == Some(most)) {
-                meter.rule.met(&meter.who, "a session has as many watches as it may", true, now);
-            }
-            return *state.decision.insert(Turn::Refused);
+            state.free_set_watches += 1;
+            return state.admit(asked, Turn::Now);
         }
         let answered = self.answered.load(Ordering::Relaxed);
         let cost = Cost { bytes: asked.cost.bytes + answered, ..asked.cost };
@@ -189,7 +198,7 @@ impl Client {
         }
         charges.iter().for_each(|(meter, cost)| meter.charge(cost, now));
         self.answered.fetch_sub(answered, Ordering::Relaxed);
-        *state.decision.insert(turn)
+        state.admit(asked, turn)
     }
 }
 
@@ -199,6 +208,35 @@ pub fn next_release(earliest: Instant) -> Instant {
 }
 
 impl State {
+    /// Applies the limit on watches. Returns `None` if the request is within it.
+    fn check_watches(
+        &mut self,
+        new: NewWatches,
+        usage: impl FnOnce() -> WatchUsage,
+        now: Instant,
+    ) -> Option<Turn> {
+        let limits = self.meters.iter().filter_map(|meter| Some((meter.rule.limit.figures.watches?, meter)));
+        let (limit, meter) = limits.min_by_key(|(limit, _)| *limit)?;
+        let (turn, what) = match (self.pending_watches.fit(new, usage(), limit), new) {
+            (Fit::Yes, _) => return None,
+            (Fit::Undecided, _) => return Some(Turn::NotBefore(now + Duration::from_millis(BUSY_RETRY_MS))),
+            (Fit::No, NewWatches::Set(_)) => (Turn::Refused, "a session has as many watches as it may"),
+            (Fit::No, NewWatches::Restored(_)) => {
+                (Turn::Disconnect, "a connection that restores too many watches is closed")
+            }
+        };
+        meter.rule.met(&meter.who, what, true, now);
+        Some(*self.decision.insert(turn))
+    }
+
+    /// Records that the oldest request will be passed to the node.
+    fn admit(&mut self, asked: &Asked, turn: Turn) -> Turn {
+        if let Some(new) = asked.watches {
+            self.pending_watches.add(new);
+        }
+        *self.decision.insert(turn)
+    }
+
     /// Whether any request is queued.
     pub fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()

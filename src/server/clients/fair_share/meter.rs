@@ -102,6 +102,13 @@ impl Meter {
         waits.max().unwrap_or_default()
     }
 
+    /// Whether the whole allowance is available, so that a new meter would behave the same.
+    pub fn is_rested(&self, now: Instant) -> bool {
+        let used = self.used.lock();
+        let latest = used.reads.0.max(used.writes.0).max(used.bytes.0);
+        latest.millis() <= now.millis().saturating_sub(BURST_MS)
+    }
+
     /// It goes on, now or later.
     pub fn charge(&self, cost: &Cost, now: Instant) {
         let figures = &self.rule.limit.figures;

@@ -10,6 +10,7 @@
 //! | [`keep_alive`] | the session of a connection whose requests wait |
 //! | [`executor`] | the thread of connections that are over a limit |
 //! | [`request`] | what a request asks of the server |
+//! | [`watches`] | the limit on the watches of a connection |
 //!
 //! # Invariants
 //!
@@ -22,6 +23,7 @@ pub mod keep_alive;
 pub mod meter;
 pub mod request;
 pub mod rules;
+pub mod watches;
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};

@@ -1,13 +1,11 @@
-//! What a request asks of the server, read off its frame.
+//! What a request asks of the server.
 //!
-//! # Invariants
-//!
-//! * What cannot be read costs one read: the node refuses it.
-//! * A request costs nothing if it keeps a session alive or ends it, authenticates a client, or restores the watches of a
-//!   client that was connected to another server.
+//! Requests are judged as the node's decoder reads them, never by their raw bytes: the two must not disagree about an
+//! unusual encoding. A request that cannot be decoded sets no watch, and the node refuses it.
 
 use super::meter::Cost;
-use crate::proto::{OpCode, Request, RequestHeader};
+use super::watches::NewWatches;
+use crate::proto::{AddWatchMode, OpCode, Request, RequestHeader};
 
 /// What one request asks.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -16,8 +14,8 @@ pub struct Asked {
     pub cost: Cost,
     /// For the znodes that it is about; empty unless somebody wants to know.
     pub paths: Vec<(String, Cost)>,
-    /// Does it set a watch?
-    pub watches: bool,
+    /// The watches that it may set.
+    pub watches: Option<NewWatches>,
 }
 
 /// The operation of a frame.
@@ -25,10 +23,10 @@ pub fn operation(body: &[u8]) -> Option<OpCode> {
     RequestHeader::split(body).and_then(|(header, _)| OpCode::from_number(header.op))
 }
 
-/// Does it go on whatever its client has used?
+/// Whether a request is exempt from all limits, because it keeps a session alive, ends it, or authenticates.
 pub fn is_free(op: Option<OpCode>) -> bool {
-    use OpCode::{Auth, CloseSession, Ping, Sasl, SetWatches, SetWatches2, WhoAmI};
-    matches!(op, Some(Auth | CloseSession | Ping | Sasl | SetWatches | SetWatches2 | WhoAmI))
+    use OpCode::{Auth, CloseSession, Ping, Sasl, WhoAmI};
+    matches!(op, Some(Auth | CloseSession | Ping | Sasl | WhoAmI))
 }
 
 /// What a frame asks, with its paths if limits of paths are in force.
@@ -42,18 +40,33 @@ pub fn asked(body: &[u8], with_paths: bool) -> Asked {
     }
     let writes = op.is_ordered() && op != OpCode::Sync;
     let cost = if writes { Cost { writes: 1, bytes, ..Cost::default() } } else { read };
-    let request = with_paths.then(|| Request::of_record(op, record)).flatten();
-    let path = request.as_ref().and_then(Request::path);
-    let has_flag =
-        matches!(op, OpCode::Exists | OpCode::GetData | OpCode::GetChildren | OpCode::GetChildren2);
+    // Decoding a write allocates its ACL, and only the limit of a path needs the result.
+    let request = if writes && !with_paths { None } else { Request::of_record(op, record) };
+    let path = request.as_ref().and_then(Request::path).filter(|_| with_paths);
     Asked {
         cost,
         paths: path.map(|path| (path.to_owned(), Cost { bytes: 0, ..cost })).into_iter().collect(),
-        watches: op == OpCode::AddWatch || has_flag && record.last() == Some(&1),
+        watches: request.as_ref().and_then(new_watches),
     }
 }
 
-/// Each part of a multi counts as if it had come alone.
+fn new_watches(request: &Request<'_>) -> Option<NewWatches> {
+    match request {
+        Request::Exists { watch, .. }
+        | Request::GetData { watch, .. }
+        | Request::GetChildren { watch, .. } => watch.then_some(NewWatches::Set(1)),
+        Request::AddWatch { mode: AddWatchMode::Persistent, .. } => Some(NewWatches::Set(2)),
+        Request::AddWatch { mode: AddWatchMode::PersistentRecursive, .. } => Some(NewWatches::Set(1)),
+        Request::SetWatches(lists) => {
+            let one_shot = lists.data.len() + lists.exist.len() + lists.child.len();
+            let entries = one_shot + 2 * lists.persistent.len() + lists.recursive.len();
+            Some(NewWatches::Restored(entries as u64))
+        }
+        _ => None,
+    }
+}
+
+/// Each part of a multi counts as if it had come alone. The node ignores watch flags in a multi.
 fn of_multi(op: OpCode, record: &[u8], bytes: u64, with_paths: bool) -> Asked {
     let parts = match Request::of_record(op, record) {
         Some(Request::Multi(parts) | Request::MultiRead(parts)) => parts,
@@ -66,7 +79,7 @@ fn of_multi(op: OpCode, record: &[u8], bytes: u64, with_paths: bool) -> Asked {
     let cost = Cost { bytes, ..of(parts.len().max(1) as u64) };
     let paths = parts.iter().filter(|_| with_paths);
     let paths = paths.filter_map(|part| Some((part.request.path()?.to_owned(), of(1)))).collect();
-    Asked { cost, paths, watches: false }
+    Asked { cost, paths, watches: None }
 }
 
 #[cfg(test)]
@@ -84,7 +97,7 @@ mod tests {
     fn of(op: OpCode, request: &Request<'_>) -> (u64, u64, Vec<String>, bool) {
         let asked = asked(&frame(op, request), true);
         let paths = asked.paths.into_iter().map(|(path, _)| path).collect();
-        (asked.cost.reads, asked.cost.writes, paths, asked.watches)
+        (asked.cost.reads, asked.cost.writes, paths, asked.watches.is_some())
     }
 
     #[test]
@@ -98,6 +111,17 @@ mod tests {
         assert_eq!(of(OpCode::Sync, &Request::Sync { path: "/a".into() }), (1, 0, a(), false));
         assert!(is_free(operation(&frame(OpCode::Ping, &Request::Ping))));
         assert!(!is_free(operation(&frame(OpCode::SetData, &set))));
+    }
+
+    #[test]
+    fn a_watch_flag_is_read_as_the_node_reads_it() {
+        for op in [OpCode::Exists, OpCode::GetData, OpCode::GetChildren, OpCode::GetChildren2] {
+            for (ending, is_watch) in [(&[2][..], true), (&[255], true), (&[1, 0], true), (&[0, 1], false)] {
+                let mut body = frame(op, &Request::GetAcl { path: "/a".into() });
+                body.extend_from_slice(ending);
+                assert_eq!(asked(&body, false).watches.is_some(), is_watch, "{op:?} {ending:?}");
+            }
+        }
     }
 
     #[test]

@@ -3,16 +3,18 @@
 //! # Invariants
 //!
 //! * Whoever has proven to be a super user falls under none: no limit locks out who has to repair it.
-//! * A subject that somebody uses has one [`Meter`], whichever connection asks.
+//! * A subject that somebody uses has one [`Meter`], whichever connection asks. The meter outlives the subject's
+//!   last connection until its allowance is full again, so reconnecting does not clear a debt.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use super::meter::{Meter, Rule};
 use crate::auth::{Identities, Providers, is_super};
 use crate::config::fair_share::{Limit, Subject};
+use crate::os::clock;
 use crate::types::path::is_at_or_below;
 
 /// Subjects for which a table is looked through for those that are gone.
@@ -31,21 +33,22 @@ pub struct Rules {
 
 #[derive(Debug, Default)]
 struct Table {
-    meters: HashMap<(usize, String), Weak<Meter>>,
+    meters: HashMap<(usize, String), Arc<Meter>>,
     look_at: usize,
 }
 
 impl Table {
     fn meter(&mut self, at: usize, rule: &Arc<Rule>, scheme: &str, id: &str) -> Arc<Meter> {
-        if let Some(meter) = self.meters.get(&(at, id.to_owned())).and_then(Weak::upgrade) {
-            return meter;
+        if let Some(meter) = self.meters.get(&(at, id.to_owned())) {
+            return Arc::clone(meter);
         }
         if self.meters.len() >= self.look_at.max(LOOKED_THROUGH_FROM) {
-            self.meters.retain(|_, meter| meter.strong_count() > 0);
+            let now = clock::mono();
+            self.meters.retain(|_, meter| Arc::strong_count(meter) > 1 || !meter.is_rested(now));
             self.look_at = self.meters.len() * 2;
         }
         let meter = Meter::new(rule, format!("{scheme}:{id}"));
-        self.meters.insert((at, id.to_owned()), Arc::downgrade(&meter));
+        self.meters.insert((at, id.to_owned()), Arc::clone(&meter));
         meter
     }
 }
@@ -105,6 +108,7 @@ impl Rules {
 mod tests {
     use super::*;
     use crate::config::fair_share::Figures;
+    use crate::server::clients::fair_share::meter::Cost;
     use crate::types::Id;
 
     fn limit(name: &str, subject: Subject) -> Limit {
@@ -146,6 +150,19 @@ mod tests {
         assert_eq!(of("/a/b/c"), ["/", "/a", "/a/b"]);
         assert_eq!(of("/ab"), ["/", "/ab"]);
         assert_eq!(of("/b"), ["/"]);
+    }
+
+    #[test]
+    fn a_subject_keeps_its_debt_when_it_reconnects() {
+        let rules = Rules::new(&[limit("each", Subject::Each("sasl".to_owned()))]);
+        let connect = |name: String| {
+            let identities: Identities = Arc::from([Id::new("sasl", name)]);
+            rules.of_client(&identities, &Providers::default()).remove(0)
+        };
+        let large_multi = Cost { writes: 50_000, ..Cost::default() };
+        connect("batch".to_owned()).charge(&large_multi, clock::mono());
+        (0..2 * LOOKED_THROUGH_FROM).for_each(|n| drop(connect(n.to_string())));
+        assert!(!connect("batch".to_owned()).wait(&large_multi, clock::mono()).is_zero());
     }
 
     #[test]

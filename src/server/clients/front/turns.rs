@@ -22,6 +22,7 @@ use crate::server::clients::fair_share::client::{Client, State, Turn, next_relea
 use crate::server::clients::fair_share::executor::OverLimitExecutor;
 use crate::server::clients::fair_share::keep_alive::{KeepAlive, Liveness};
 use crate::server::clients::fair_share::request;
+use crate::server::clients::fair_share::watches::WatchUsage;
 use crate::server::runtime::CoreMessage;
 use crate::types::{Instant, Now};
 
@@ -77,7 +78,7 @@ impl Front {
             match self.turn(&client, &mut state, conn, body, now) {
                 Err(why) => return Verdict::Close(why),
                 Ok(Turn::Now) => return self.pass_on(&mut state, conn, body, now, batch),
-                Ok(Turn::NotBefore(_) | Turn::Refused) => {}
+                Ok(Turn::NotBefore(_) | Turn::Refused | Turn::Disconnect) => {}
             }
         }
         self.submit(std::mem::take(batch));
@@ -110,8 +111,15 @@ impl Front {
             return Ok(Turn::Now);
         }
         let asked = request::asked(body, self.fair_share.rules().has_paths());
-        let watches = || self.shared().map_or(0, |shared| shared.with_watches(|w| w.count_of(conn.id)));
-        Ok(client.turn(state, &asked, watches, now.mono))
+        Ok(client.turn(state, &asked, || self.watch_usage(conn), now.mono))
+    }
+
+    fn watch_usage(&self, conn: &Conn) -> WatchUsage {
+        // A request sets its watch before it is answered. In the other order, a request that completes between the two
+        // reads would be missing from both.
+        let is_idle = conn.in_flight() == 0;
+        let registered = self.shared().map_or(0, |shared| shared.with_watches(|all| all.count_of(conn.id)));
+        WatchUsage { is_idle, registered: registered as u64 }
     }
 
     /// Passes on a request whose turn has come.
@@ -258,6 +266,7 @@ impl Front {
         }
         match self.turn(client, state, conn, body, now).map_err(|_| Blocked::Closed)? {
             Turn::NotBefore(at) => Err(Blocked::Until(at)),
+            Turn::Disconnect => Err(Blocked::Closed),
             Turn::Refused => {
                 self.refuse(conn, body, now, batch);
                 state.passed_on(now.mono);

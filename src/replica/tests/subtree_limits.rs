@@ -1,0 +1,31 @@
+//! The limit of a subtree while a long multi is applied in steps.
+
+use super::*;
+use crate::config::fair_share::{Figures, Limit, Subject};
+
+#[test]
+fn the_parts_of_a_half_applied_multi_count_once() {
+    let figures = Figures { znodes: Some(42), ..Figures::default() };
+    let limit = Limit { name: "jobs".to_owned(), subject: Subject::Path("/jobs".to_owned()), figures };
+    let mut w = World::new(|config| {
+        config.parts_at_once = 2;
+        config.subtree_limits.set(&[limit]);
+    });
+    let first = w.connect();
+    let second = w.connect();
+    assert_eq!(w.create(&first, "/jobs", 0), 0);
+    let paths: Vec<String> = (0..40).map(|n| format!("/jobs/{n}")).collect();
+    let parts = paths.iter().map(|path| MultiOp { op: OpCode::Create, request: create(path, 0) });
+    w.send(&first, 1, OpCode::Multi, &Request::Multi(parts.collect()));
+    let is_midway = (0..1000).any(|_| {
+        w.sync();
+        w.node.handle_timeout(w.now);
+        !w.shared.store().tree.is_whole()
+    });
+    assert!(is_midway);
+
+    w.send(&second, 1, OpCode::Create, &create("/jobs/fits", 0));
+    w.send(&second, 2, OpCode::Create, &create("/jobs/exceeds", 0));
+    w.work_off();
+    assert_eq!(headers(&w.frames(&second)), [(1, 0), (2, Code::QuotaExceeded.number())]);
+}
