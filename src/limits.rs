@@ -417,6 +417,9 @@ pub const DIGEST_NAME: usize = 255;
 pub const TICKET_LOOK_MIN_S: u64 = 30;
 /// See [`TICKET_LOOK_MIN_S`].
 pub const TICKET_LOOK_MAX_S: u64 = 600;
+/// Shortest pause between two replacements of refused tickets, seconds. A member that is refused for another reason
+/// must not flood the KDC.
+pub const TICKET_REPLACE_PAUSE_S: u64 = 2;
 
 /// Longest token between servers that log in to each other, bytes: as [`SASL_TOKEN`]. Past it the connection is closed.
 pub const QUORUM_AUTH_TOKEN: usize = SASL_TOKEN;

@@ -1,7 +1,4 @@
-//! Members of an ensemble that log in to each other with the keytabs of machine accounts.
-//!
-//! # Invariants
-//! * Each member has a machine account of its own, whose names share its keys.
+//! Kerberos between the members of an ensemble: machine accounts, new keys, and a KDC that is down.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -14,6 +11,7 @@ use crate::harness::{Group, Plan, Security};
 use crate::need;
 use crate::support::Kind;
 use crate::support::active_directory::join;
+use crate::support::platform::give_to_server;
 
 /// Waits until a write that was asked from now on is acknowledged.
 fn progress(group: &Group, load: &Load) {
@@ -27,8 +25,7 @@ fn progress(group: &Group, load: &Load) {
 #[test]
 fn members_with_machine_accounts_serve_on_when_their_leader_ends() {
     need!("an ensemble of machine accounts", available());
-    let plan = Plan { own_addresses: true, ..Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::KERBEROS) };
-    let mut group = Group::new(&plan).expect("members");
+    let mut group = Group::new(&kerberized()).expect("members");
     let realm = group.site.realm().expect("a realm");
     for member in &group.members {
         let services = ["host", "zookeeper", "zkquorum"].map(|service| format!("{service}/{}", member.host));
@@ -62,4 +59,51 @@ fn members_with_machine_accounts_serve_on_when_their_leader_ends() {
         history.gap_after(killed).unwrap_or(f64::NAN)
     );
     assert!(tickets >= 3, "members log in to each other");
+}
+
+fn kerberized() -> Plan {
+    Plan { own_addresses: true, ..Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::KERBEROS) }
+}
+
+#[test]
+fn members_elect_a_leader_after_their_keytabs_have_lost_the_old_keys() {
+    need!("an ensemble with Kerberos", available());
+    let mut group = Group::start(&kerberized()).unwrap_or_else(|why| panic!("{why}"));
+    // The election connections are authenticated by now, so the members hold tickets for each other.
+    let realm = group.site.realm().expect("a realm");
+    for member in &group.members {
+        realm.bump_key(&format!("zkquorum/{}", member.host)).expect("a new key");
+        group.site.issue_keytab(&member.host).expect("a keytab with the new key alone");
+        give_to_server(&group.site.host_keytab(&member.host));
+    }
+    for _ in 0..2 {
+        let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
+        group.member(leader).kill();
+        group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+        group.join(leader).unwrap_or_else(|why| panic!("{why}"));
+    }
+    let logs: String = group.members.iter().map(|member| member.log()).collect();
+    assert!(logs.contains("KRB_"), "no member offered an outdated ticket:\n{logs}");
+}
+
+#[test]
+fn a_member_that_starts_while_the_kdc_is_down_joins_when_it_is_back() {
+    need!("an ensemble with Kerberos", available());
+    let mut group = Group::start(&kerberized()).unwrap_or_else(|why| panic!("{why}"));
+    let follower = group.follower().unwrap_or_else(|why| panic!("{why}"));
+    group.member(follower).kill();
+    group.site.realm_mut().expect("a realm").kdc_stop();
+    let logged_before = group.member(follower).log().matches("KDC").count();
+    group.launch(follower).expect("a process");
+    let deadline = Instant::now() + SETTLE;
+    while group.member(follower).log().matches("KDC").count() <= logged_before {
+        assert!(Instant::now() < deadline, "the member does not name the cause:\n{}", group.logs());
+        sleep(Duration::from_millis(20));
+    }
+    assert!(group.member(follower).runs());
+    assert_eq!(group.member(follower).mode(), None);
+    group.leader(SETTLE).expect("the other members keep serving");
+
+    group.site.realm_mut().expect("a realm").kdc_start().expect("the KDC");
+    group.wait_all().unwrap_or_else(|why| panic!("{why}"));
 }

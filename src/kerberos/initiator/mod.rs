@@ -18,7 +18,7 @@ pub use service::ServiceRule;
 use super::digest_md5::mechanism::{DIGEST_MD5, DigestLogin, NAME as DIGEST_NAME};
 use super::digest_md5::{Login as DigestPair, Names, forbidden};
 use super::krb5_conf::Krb5Conf;
-use super::tickets::{Ready, Source, Tickets};
+use super::tickets::{Offer, Ready, Source, Tickets};
 use super::{auth_error, krb5_ffi};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
@@ -97,15 +97,22 @@ impl Initiator {
     ///
     /// There are no usable credentials: why, and what helps.
     pub fn begin(&self, host: &str) -> Result<Conversation, Refusal> {
-        self.begin_for(&self.outward.service, host)
+        self.converse(&self.outward.service, host)
     }
 
-    /// The same at another service than the configured one: between servers its name depends on the host.
+    /// Begins a login at another member of the ensemble, whose service name depends on its host. Members retry for as
+    /// long as they run, so the tickets are replaced if the other member does not accept this one.
     ///
     /// # Errors
     ///
     /// As [`Initiator::begin`].
     pub fn begin_for(&self, service: &ServiceRule, host: &str) -> Result<Conversation, Refusal> {
+        let mut conversation = self.converse(service, host)?;
+        conversation.offer = self.tickets.as_ref().map(Tickets::offer);
+        Ok(conversation)
+    }
+
+    fn converse(&self, service: &ServiceRule, host: &str) -> Result<Conversation, Refusal> {
         let mut ready = None;
         let (supply, name) = match (&self.tickets, &self.outward.credentials) {
             (Some(tickets), _) => {
@@ -127,7 +134,7 @@ impl Initiator {
         let registry = Registry::with_mechanisms(&MECHANISMS);
         let config = SASLConfig::builder().with_registry(registry).with_callback(supply).map_err(broken)?;
         let session = SASLClient::new(config).start_suggested(&[name]).map_err(broken)?;
-        Ok(Conversation { session, over: false, _ticket: ready })
+        Ok(Conversation { session, over: false, offer: None, _ticket: ready })
     }
 
     fn ticket(&self, ready: &Ready, rule: &ServiceRule, host: &str) -> Result<GssPair, Refusal> {
@@ -185,6 +192,8 @@ pub enum Next {
 pub struct Conversation {
     session: Session,
     over: bool,
+    /// The ticket, until the server has shown that it could read it.
+    offer: Option<Offer>,
     /// Keeps the cache of the ticket in use, which a renewal or the initiator's end would otherwise free.
     _ticket: Option<Ready>,
 }
@@ -200,7 +209,11 @@ impl Conversation {
             return Err(Refusal::new(Reason::SaslSequence, "a token behind the end of the exchange"));
         }
         let mut out = Vec::new();
-        match self.session.step(token, &mut out) {
+        let state = self.session.step(token, &mut out);
+        if let Some(offer) = self.offer.take_if(|_| token.is_some() && state.is_ok()) {
+            offer.accepted();
+        }
+        match state {
             Ok(State::Running) => Ok(Next::Send(out)),
             Ok(State::Finished(sent)) => {
                 self.over = true;

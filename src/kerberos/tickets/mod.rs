@@ -6,6 +6,8 @@
 //!   service ticket to it.
 //! * Renewal and fresh logins are calls of libkrb5: no command is run, nobody is asked for a password.
 //! * A ticket that has ended is not offered: the error names the cure.
+//! * Tickets that a server did not accept stay in use until new ones have arrived. They may have failed for another
+//!   reason, and the KDC may be down.
 
 mod failure;
 mod plan;
@@ -17,10 +19,11 @@ use super::keytab;
 use super::krb5_ffi::{self, MemoryCache, Tgt};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
-use crate::limits::TICKET_LOOK_MIN_S;
+use crate::limits::{TICKET_LOOK_MIN_S, TICKET_REPLACE_PAUSE_S};
 use crate::os::clock;
 use std::path::PathBuf;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 /// Where tickets come from.
@@ -63,27 +66,34 @@ impl Ready {
 
 /// Tickets that are kept alive for as long as this lives.
 #[derive(Debug)]
-pub struct Tickets(Arc<Inner>);
+pub struct Tickets {
+    inner: Arc<Inner>,
+    /// Asks the keeper thread to replace the tickets. Closing the channel ends that thread.
+    refusals: Arc<SyncSender<()>>,
+    /// The keeper's end of the channel, until the thread is started.
+    unstarted: Mutex<Option<Receiver<()>>>,
+}
 
 #[derive(Debug)]
 struct Inner {
     source: Source,
     state: Mutex<State>,
-    /// Wakes the keeper when the last [`Tickets`] goes.
-    over: Condvar,
 }
 
 #[derive(Debug, Default)]
 struct State {
     own: Option<(Arc<MemoryCache>, Tgt)>,
-    keeper: bool,
-    over: bool,
 }
 
 impl Tickets {
     /// Tickets of a source. Nothing is read before the first [`Tickets::ready`].
     pub fn new(source: Source) -> Tickets {
-        Tickets(Arc::new(Inner { source, state: Mutex::default(), over: Condvar::new() }))
+        let (sender, receiver) = sync_channel(1);
+        Tickets {
+            inner: Arc::new(Inner { source, state: Mutex::default() }),
+            refusals: Arc::new(sender),
+            unstarted: Mutex::new(Some(receiver)),
+        }
     }
 
     /// A live ticket; logs in or renews if that is due. May block on the KDC.
@@ -92,41 +102,64 @@ impl Tickets {
     ///
     /// There is no live ticket, and none can be had: why, and what helps.
     pub fn ready(&self) -> Result<Ready, Refusal> {
-        let mut state = self.0.lock();
-        let ready = self.0.tend(&mut state, seconds())?;
-        if !state.keeper {
-            state.keeper = true;
-            let inner = Arc::downgrade(&self.0);
+        let ready = self.inner.tend(&mut self.inner.lock(), seconds())?;
+        if let Some(refusals) = self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).take() {
+            let inner = Arc::downgrade(&self.inner);
             let named = std::thread::Builder::new().name("tickets".to_owned());
             // Without the thread, tickets are renewed when they are asked for: later, but not wrongly.
-            let _ = named.spawn(move || keep(&inner));
+            let _ = named.spawn(move || keep(&inner, &refusals));
         }
         Ok(ready)
     }
-}
 
-impl Drop for Tickets {
-    fn drop(&mut self) {
-        self.0.lock().over = true;
-        self.0.over.notify_all();
+    /// Starts to observe whether a server accepts one of these tickets.
+    pub fn offer(&self) -> Offer {
+        Offer { refusals: Arc::downgrade(&self.refusals) }
     }
 }
 
-/// Looks at the tickets when they should be looked at, until nobody wants them any more.
-fn keep(tickets: &Weak<Inner>) {
+/// A ticket that is offered to a server. Dropping it without [`Offer::accepted`] has the tickets replaced.
+///
+/// A cached service ticket becomes useless when the server's keytab loses the key that it was issued for. The server does
+/// not say so: it sends a bare error or closes the connection. Every offer that is not accepted is therefore suspect.
+#[derive(Debug)]
+pub struct Offer {
+    refusals: Weak<SyncSender<()>>,
+}
+
+impl Offer {
+    /// The server could read the ticket.
+    pub fn accepted(mut self) {
+        self.refusals = Weak::new();
+    }
+}
+
+impl Drop for Offer {
+    fn drop(&mut self) {
+        if let Some(refusals) = self.refusals.upgrade() {
+            // This may run on the reactor and must not block. If the channel is full, a replacement is due anyway.
+            let _ = refusals.try_send(());
+        }
+    }
+}
+
+/// The keeper thread: renews the tickets when they are due and replaces refused ones, until the [`Tickets`] are dropped.
+fn keep(tickets: &Weak<Inner>, refusals: &Receiver<()>) {
     let mut wait = TICKET_LOOK_MIN_S;
     loop {
+        let woken = refusals.recv_timeout(Duration::from_secs(wait));
         let Some(inner) = tickets.upgrade() else { return };
-        let state = inner.lock();
-        let pause = Duration::from_secs(wait);
-        let (mut state, _) =
-            inner.over.wait_timeout_while(state, pause, |s| !s.over).unwrap_or_else(PoisonError::into_inner);
-        if state.over {
-            return;
+        match woken {
+            Err(RecvTimeoutError::Disconnected) => return,
+            Err(RecvTimeoutError::Timeout) => {}
+            Ok(()) => {
+                inner.replace();
+                std::thread::sleep(Duration::from_secs(TICKET_REPLACE_PAUSE_S));
+            }
         }
         let now = seconds();
         // What cannot be renewed is told to whoever asks for it.
-        wait = match inner.tend(&mut state, now) {
+        wait = match inner.tend(&mut inner.lock(), now) {
             Ok(ready) => ready.look_in(now),
             Err(_) => TICKET_LOOK_MIN_S,
         };
@@ -162,6 +195,36 @@ impl Inner {
             Plan::Ended => return Err(ended(known, now)),
         }
         self.best(state, foreign).ok_or_else(|| ended(None, now))
+    }
+
+    /// Moves to a new cache, which has no service tickets yet. The lock is not held while the KDC is asked, so that
+    /// an unreachable KDC does not delay authentications that the old tickets are still good for.
+    fn replace(&self) {
+        let own = self.lock().own.as_ref().map(|(cache, _)| Arc::clone(cache));
+        let renewed = |cache: Option<&str>| {
+            let renewed = krb5_ffi::renew(cache).map(|(cache, tgt)| (Arc::new(cache), tgt));
+            renewed.map_err(|e| failure(&e, "renewing the ticket-granting ticket"))
+        };
+        let renewed_own =
+            |refusal: Refusal| own.as_ref().and_then(|own| renewed(Some(own.name())).ok()).ok_or(refusal);
+        // Renewal needs no key, so it also works while this host's own keytab is out of date.
+        let fresh = match &self.source {
+            Source::Keytab { .. } => self.login().or_else(renewed_own),
+            Source::Cache { name, .. } => renewed(name.as_deref()).or_else(renewed_own),
+        };
+        match fresh {
+            Ok(fresh) => {
+                self.lock().own = Some(fresh);
+                tracing::debug!("a server did not accept a ticket; the cached tickets were replaced");
+            }
+            Err(refusal) => {
+                let detail = refusal.detail;
+                tracing::warn!(
+                    detail,
+                    "a server did not accept a ticket, and a new one could not be fetched"
+                );
+            }
+        }
     }
 
     /// The ticket of a cache that is not ours, if that is our source.

@@ -99,6 +99,11 @@ impl Site {
         self.realm.as_ref()
     }
 
+    /// Its realm, for stopping and starting the KDC.
+    pub fn realm_mut(&mut self) -> Option<&mut Realm> {
+        self.realm.as_mut()
+    }
+
     /// Its authority, if it has one.
     pub fn pki(&self) -> Option<&Pki> {
         self.pki.as_ref()
