@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * Every text is ZooKeeper's to the byte; only lists may end early, with a
-//!   line that says so.
+//!   line that says so, and control characters in names are escaped.
 //! * A word that needs a serving server says so when it is not serving.
 
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,6 +17,7 @@ use super::word::{Whitelist, Word};
 use crate::limits::FOUR_LETTER_ANSWER;
 use crate::metrics::{Value, mntr};
 use crate::types::java::java_double;
+use crate::types::text::escape;
 use crate::types::version::FULL_VERSION;
 use crate::types::{Instant, ServerRole};
 
@@ -261,6 +262,7 @@ fn monitor(source: &dyn Source, text: &mut Text) -> std::ops::ControlFlow<()> {
         text.put(format_args!("zk_observer_master_id\t{id}\n"))?;
     }
     mntr::lines(source.metrics(), &source.gauges(), &mut |key, value| {
+        let key = escape(key);
         let _ = match value {
             Value::Int(value) => text.put(format_args!("zk_{key}\t{value}\n")),
             Value::Double(value) => text.put(format_args!("zk_{key}\t{}\n", java_double(value))),

@@ -10,6 +10,7 @@ use std::ops::ControlFlow;
 use super::status::{ConnectionRow, ExpirySets, Item, SessionsStatus, Source};
 use super::text::Text;
 use crate::types::java::{java_date, java_socket_address};
+use crate::types::text::escape;
 
 /// `cons`, and the part of `stat` that is `brief`.
 pub(super) fn connections(source: &dyn Source, brief: bool, text: &mut Text) -> ControlFlow<()> {
@@ -55,7 +56,7 @@ pub(super) fn dump(source: &dyn Source, text: &mut Text) -> ControlFlow<()> {
     text.put(format_args!("Sessions with Ephemerals ({}):\n", source.ephemeral_owners()))?;
     source.ephemerals(&mut |item| match item {
         Item::Session(owner) => text.put(format_args!("{owner}:\n")),
-        Item::Path(path) => text.put(format_args!("\t{path}\n")),
+        Item::Path(path) => text.put(format_args!("\t{}\n", escape(path))),
     });
     text.put(format_args!("Connections dump:\nConnections "))?;
     expiry_sets(&source.connection_expiry(), text, |(peer, session)| {
@@ -107,7 +108,7 @@ fn expiry_sets<'a, T, D: Display + 'a>(
 pub(super) fn watches_by_session(source: &dyn Source, text: &mut Text) -> ControlFlow<()> {
     source.watches_by_session(&mut |item| match item {
         Item::Session(session) => text.put(format_args!("{session}\n")),
-        Item::Path(path) => text.put(format_args!("\t{path}\n")),
+        Item::Path(path) => text.put(format_args!("\t{}\n", escape(path))),
     });
     text.put(format_args!("\n"))
 }
@@ -115,7 +116,7 @@ pub(super) fn watches_by_session(source: &dyn Source, text: &mut Text) -> Contro
 /// `wchp`.
 pub(super) fn watches_by_path(source: &dyn Source, text: &mut Text) -> ControlFlow<()> {
     source.watches_by_path(&mut |item| match item {
-        Item::Path(path) => text.put(format_args!("{path}\n")),
+        Item::Path(path) => text.put(format_args!("{}\n", escape(path))),
         Item::Session(session) => text.put(format_args!("\t{session}\n")),
     });
     text.put(format_args!("\n"))

@@ -14,6 +14,7 @@ use super::archive::{Pace, folder, open, tar, verify};
 use super::directories::DataArgs;
 use super::fault::Fault;
 use super::progress::Progress;
+use crate::cli::output::{self, Destination};
 use crate::disk::Disk;
 use crate::limits::{BACKUP_ATTEMPTS, BACKUP_BYTES_PER_SECOND, BACKUP_NICENESS, SMALL_FILE_BYTES};
 use crate::os::clock;
@@ -82,7 +83,7 @@ pub fn run(args: &BackupArgs) -> i32 {
 fn check(path: &Path) -> Result<(), Fault> {
     let archive = open(&RealDisk::new(), path)?;
     verify::verify(&archive, &mut Pace::new(None), &mut Progress::on_terminal())?;
-    let mut out = io::stdout().lock();
+    let mut out = output::stdout();
     describe(&archive.manifest, &mut out)?;
     writeln!(out, "whole: every checksum and record holds")?;
     Ok(())
@@ -133,13 +134,19 @@ fn backup(args: &BackupArgs) -> Result<(), Fault> {
 }
 
 fn stream(disk: &RealDisk, dirs: &Dirs, all: bool, pace: &mut Pace) -> Result<(), Fault> {
+    let destination = Destination::of_stdout();
+    if destination == Destination::Terminal {
+        let why =
+            "--to - writes a tar archive, but standard output is a terminal; redirect it to a file or a pipe";
+        return Err(Fault::Usage(why.to_owned()));
+    }
     let plan = planned(disk, dirs, &mut || plan::first(disk, dirs, all, pace))?;
     let notices = plan.notices.clone();
     let manifest = Manifest::new(now(), source(disk, dirs));
     let seconds = u64::try_from(clock::wall_ms() / 1000).unwrap_or(0);
-    let mut out = io::BufWriter::new(io::stdout().lock());
+    let mut out = io::BufWriter::new(destination.stdout());
     let done = tar::write(manifest, plan, seconds, pace, &mut Progress::on_terminal(), &mut out)?;
-    say(&notices, &done, &done.snapshots.iter().map(|s| s.zxid.0).collect::<Vec<_>>(), &mut io::stderr())
+    say(&notices, &done, &done.snapshots.iter().map(|s| s.zxid.0).collect::<Vec<_>>(), &mut output::stderr())
 }
 
 fn into_folder(
@@ -176,7 +183,7 @@ fn into_folder(
         }
         _ => {}
     }
-    say(&notices, &manifest, &snapshots, &mut io::stdout())
+    say(&notices, &manifest, &snapshots, &mut output::stdout())
 }
 
 /// Plans; once more if the server purged a file meanwhile.

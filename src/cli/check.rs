@@ -19,6 +19,7 @@ use std::io::{self, Write};
 use clap::Args;
 use serde::Serialize;
 
+use crate::cli::output;
 use crate::config::jaas::{Jaas, LoginModule, Module};
 use crate::config::report::{KeyReport, Verdict};
 use crate::config::sources::IgnoredFlag;
@@ -69,7 +70,7 @@ pub fn run(args: &CheckArgs) -> i32 {
     kerberos::members(&mut loaded);
     let against = ensemble::run(&args.against, loaded.settings.as_ref());
     let report = Report { against, ..Report::new(loaded) };
-    let out = &mut io::stdout().lock();
+    let out = &mut output::stdout();
     let written = match args.json {
         true => serde_json::to_writer_pretty(&mut *out, &report)
             .map_err(io::Error::from)
@@ -85,10 +86,10 @@ pub fn run(args: &CheckArgs) -> i32 {
 fn print_directories(loaded: &Loaded) -> i32 {
     let Some((data, logs)) = &loaded.directories else {
         let errors: String = loaded.findings.errors().map(|error| format!("{error}\n")).collect();
-        let _ = io::stderr().write_all(errors.as_bytes());
+        let _ = output::stderr().write_all(errors.as_bytes());
         return EXIT_BAD_CONFIG;
     };
-    let _ = writeln!(io::stdout(), "{}\n{}", data.display(), logs.display());
+    let _ = writeln!(output::stdout(), "{}\n{}", data.display(), logs.display());
     0
 }
 

@@ -6,6 +6,7 @@
 
 use super::fault::{Fault, plain};
 use super::tree_args::{Seen, TreeArgs};
+use crate::cli::output;
 use crate::types::usage::{is_near, list_reply_bytes};
 use crate::types::{Usage, path};
 use clap::Args;
@@ -147,7 +148,7 @@ impl Sizes {
     }
 
     fn print(&self, args: &DuArgs, forbidden: u64) -> Result<(), Fault> {
-        let mut out = std::io::stdout().lock();
+        let mut out = output::stdout();
         let rows = largest(&self.below, self.most, |below| *below);
         let lists = largest(&self.children, self.most, Children::answer);
         if args.json {

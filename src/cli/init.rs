@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use crate::cli::output;
 use crate::config::{Files, Invocation, Request, load};
 
 use super::configuration::OnDisk;
@@ -40,7 +41,7 @@ const REFUSED: i32 = 1;
 /// Runs `oxkeeper init`; returns the exit code.
 pub fn run(args: &InitArgs) -> i32 {
     let config = args.configfile.clone().unwrap_or_else(|| default_config(&|name| std::env::var_os(name)));
-    match initialize(&config, args, &mut io::stdout().lock()) {
+    match initialize(&config, args, &mut output::stdout()) {
         Ok(()) => 0,
         Err(why) => {
             eprintln!("{why}");

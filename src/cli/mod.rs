@@ -8,6 +8,10 @@
 //!
 //! * A wrong invocation ends with 2, ZooKeeper's `INVALID_INVOCATION`; help and version with 0.
 
+// First, so that its macros are in scope in the modules below.
+#[macro_use]
+pub mod output;
+
 pub mod acl;
 pub mod archive;
 pub mod audit;

@@ -6,6 +6,7 @@
 
 use crate::os::clock;
 use crate::types::Instant;
+use crate::types::text::escape;
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -67,7 +68,7 @@ impl Progress {
         self.shown = true;
         if let Some(to) = self.to.as_mut() {
             // Nobody has to read this.
-            let _ = write!(to, "\r{text}").and_then(|()| to.flush());
+            let _ = write!(to, "\r{}", escape(&text)).and_then(|()| to.flush());
         }
     }
 }

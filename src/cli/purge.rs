@@ -5,10 +5,11 @@
 //!
 //! * At least three valid snapshots stay, and every log that may hold a transaction behind the oldest of them.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use crate::cli::output;
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
 use crate::storage::purge::{MIN_KEPT, outdated, remove_all};
@@ -35,7 +36,7 @@ pub fn run(words: &[String]) -> i32 {
             return FAILED;
         }
     };
-    match purge(&dirs, count, &mut io::stdout().lock()) {
+    match purge(&dirs, count, &mut output::stdout()) {
         Ok(()) => 0,
         Err(why) => {
             eprintln!("{why}");

@@ -18,6 +18,7 @@ use crate::storage::log::format::{END, HEADER, MAGIC};
 use crate::txn;
 
 use super::dump::log::line;
+use super::output::Destination;
 
 const USAGE: &str = "\
 usage: TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)
@@ -43,6 +44,7 @@ struct Flags {
     chop: bool,
     zxid: Option<i64>,
     files: Vec<PathBuf>,
+    destination: Destination,
 }
 
 /// Why it ended early: exit code and text.
@@ -55,7 +57,7 @@ fn system(e: &io::Error) -> Stop {
 /// Runs `oxkeeper txnlog`; returns the exit code.
 pub fn run(words: &[String]) -> i32 {
     let flags = match Flags::parse(words) {
-        Ok(flags) => flags,
+        Ok(flags) => Flags { destination: Destination::of_stdout(), ..flags },
         Err(why) => {
             eprintln!("{why}\n");
             println!("{USAGE}");
@@ -66,7 +68,7 @@ pub fn run(words: &[String]) -> i32 {
         println!("{USAGE}");
         return i32::from(!flags.help);
     };
-    let mut out = BufWriter::new(io::stdout().lock());
+    let mut out = BufWriter::new(flags.destination.stdout());
     let done = match flags.zxid.filter(|_| flags.chop) {
         Some(zxid) => chop(file, zxid, &mut out).map(drop),
         None => dump(file, &flags, &mut io::stdin().lock(), &mut out),
@@ -148,9 +150,9 @@ impl Entry {
         u64::from(simd_adler32::adler32(&self.bytes.as_slice()))
     }
 
-    fn text(&self) -> Result<String, Stop> {
+    fn text(&self, destination: Destination) -> Result<String, Stop> {
         let record = txn::decode(&self.bytes).map_err(|e| (FAILED, e.to_string()))?;
-        Ok(line(&record).trim_end_matches('\n').to_owned())
+        Ok(line(&record, destination).trim_end_matches('\n').to_owned())
     }
 }
 
@@ -248,7 +250,10 @@ fn dump(path: &Path, flags: &Flags, answers: &mut dyn BufRead, out: &mut dyn Wri
         let computed = entry.computed();
         if entry.checksum != computed {
             let yes = copy.is_some() && flags.yes;
-            say(out, &format!("CRC {} - {}", if yes { "FIXED" } else { "ERROR" }, entry.text()?))?;
+            say(
+                out,
+                &format!("CRC {} - {}", if yes { "FIXED" } else { "ERROR" }, entry.text(flags.destination)?),
+            )?;
             let fix = yes || (copy.is_some() && ask(answers, out)?);
             if fix {
                 entry.checksum = computed;
@@ -256,7 +261,7 @@ fn dump(path: &Path, flags: &Flags, answers: &mut dyn BufRead, out: &mut dyn Wri
             }
         }
         if copy.is_none() || flags.verbose {
-            say(out, &entry.text()?)?;
+            say(out, &entry.text(flags.destination)?)?;
         }
         log.close()?;
         if let Some(copy) = &mut copy {

@@ -21,6 +21,7 @@ use super::server_facts::OWN;
 use super::table::{Kind, Metrics};
 use super::tls;
 use super::window::Marks;
+use crate::types::text::escape_key;
 
 /// The one label of keyed metrics.
 const LABEL: &str = "key";
@@ -184,7 +185,7 @@ fn sample(key: Option<&str>) -> Metric {
 pub(super) fn label(name: &str, value: &str) -> LabelPair {
     let mut label = LabelPair::default();
     label.set_name(name.to_owned());
-    label.set_value(value.to_owned());
+    label.set_value(escape_key(value).into_owned());
     label
 }
 

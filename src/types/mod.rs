@@ -19,6 +19,7 @@ pub mod process;
 pub mod role;
 pub mod stages;
 pub mod stat;
+pub mod text;
 pub mod time;
 pub mod usage;
 pub mod version;

@@ -13,13 +13,14 @@ use super::doctor::link::{self, LinkArgs};
 use super::fault::Fault;
 use super::progress::Progress;
 use super::walking::{Ask, Walk};
+use crate::cli::output;
 use crate::client::Blocking;
 use clap::Args;
 use row::{Kind, Numbers, Row, is_own, order};
 use serde_json::json;
 use sort::Sorted;
 use std::cmp::Ordering;
-use std::io::{self, BufWriter, Write};
+use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 /// Exit code of a comparison that was not possible.
@@ -64,7 +65,7 @@ pub struct DiffArgs {
 
 /// Runs `oxkeeper diff`; returns the exit code.
 pub fn run(args: &DiffArgs) -> i32 {
-    match diff(args, &mut BufWriter::new(io::stdout().lock())) {
+    match diff(args, &mut BufWriter::new(output::stdout())) {
         Ok(same) => i32::from(!same),
         Err(fault) => fault.report("diff", FAILED),
     }

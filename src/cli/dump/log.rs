@@ -2,15 +2,18 @@
 //!
 //! # Invariants
 //!
-//! * The text of a whole log equals TxnLogToolkit's, in UTC and the language en.
+//! * The text of a whole log equals TxnLogToolkit's, in UTC and the language en, except that control characters
+//!   are escaped: always in paths and ids, and on a terminal also in data and in the raw parts of a multi.
 
 use super::Stop;
+use crate::cli::output::Destination;
 use crate::disk::{Disk, DiskFile};
 use crate::os::disk::RealDisk;
 use crate::proto::OpCode;
 use crate::storage::log::read::{Entry, HeaderState, SegmentReader};
 use crate::txn::{self, CreateTxn, Record, SubTxn, Txn, kind};
 use crate::types::java::java_iso8601;
+use crate::types::text::escape;
 use crate::types::{Acl, Zxid};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -20,7 +23,12 @@ use std::io::Write;
 use std::path::Path;
 
 /// Prints a whole log file.
-pub(super) fn dump(path: &Path, as_json: bool, out: &mut dyn Write) -> Result<(), Stop> {
+pub(super) fn dump(
+    path: &Path,
+    as_json: bool,
+    destination: Destination,
+    out: &mut dyn Write,
+) -> Result<(), Stop> {
     let disk = RealDisk::new();
     let mut reader = SegmentReader::open(&disk, path).map_err(|e| Stop::File(e.to_string()))?;
     if reader.header() != HeaderState::Good {
@@ -36,7 +44,7 @@ pub(super) fn dump(path: &Path, as_json: bool, out: &mut dyn Write) -> Result<()
     let mut count = 0u64;
     let mut last = None;
     while let Some(entry) = reader.next_entry().map_err(|e| Stop::File(e.to_string()))? {
-        print(path, &entry, as_json, out)?;
+        print(path, &entry, as_json, destination, out)?;
         last = Some(entry.zxid);
         count += 1;
     }
@@ -64,14 +72,20 @@ fn header(disk: &RealDisk, path: &Path) -> Result<(i32, i64), Stop> {
     Ok((i32::from_be_bytes(version), i64::from_be_bytes([a, b, c, d, e, f, g, h])))
 }
 
-fn print(path: &Path, entry: &Entry<'_>, as_json: bool, out: &mut dyn Write) -> Result<(), Stop> {
+fn print(
+    path: &Path,
+    entry: &Entry<'_>,
+    as_json: bool,
+    destination: Destination,
+    out: &mut dyn Write,
+) -> Result<(), Stop> {
     let record = txn::decode(entry.bytes).map_err(|e| {
         Stop::File(format!("{}: {e} (offset {}, zxid {})", path.display(), entry.offset, entry.zxid))
     })?;
     if as_json {
         writeln!(out, "{}", object(&record, entry.offset))?;
     } else {
-        let line = line(&record);
+        let line = line(&record, destination);
         let end = if line.ends_with('\n') { "" } else { "\n" };
         write!(out, "{line}{end}")?;
     }
@@ -79,7 +93,7 @@ fn print(path: &Path, entry: &Entry<'_>, as_json: bool, out: &mut dyn Write) -> 
 }
 
 /// `TxnLogToolkit.printTxn`.
-pub(in crate::cli) fn line(record: &Record) -> String {
+pub(in crate::cli) fn line(record: &Record, destination: Destination) -> String {
     let h = &record.header;
     format!(
         "{} session 0x{:x} cxid 0x{:x} zxid 0x{:x} {} {}",
@@ -88,7 +102,7 @@ pub(in crate::cli) fn line(record: &Record) -> String {
         h.cxid,
         h.zxid.0,
         kind_name(h.kind),
-        text(&record.txn)
+        text(&record.txn, destination)
     )
 }
 
@@ -114,13 +128,17 @@ fn kind_name(number: i32) -> String {
 
 /// `TxnLogToolkit.getFormattedTxnStr`: creates, sets and multis by hand, the rest by the
 /// records' own `toString`, which ends with a line feed.
-fn text(txn: &Txn) -> String {
+fn text(txn: &Txn, destination: Destination) -> String {
     match txn {
-        Txn::Create(c) => format!("{},{},{}", create(c), c.ephemeral, c.parent_cversion),
-        Txn::CreateContainer(c) => format!("{},{}", create(c), c.parent_cversion),
-        Txn::CreateTtl(c, ttl) => format!("{},{},{ttl}", create(c), c.parent_cversion),
-        Txn::SetData { path, data, version } => format!("{path},{},{version}", lossy(data.as_deref())),
-        Txn::Multi(parts) => parts.iter().map(part).collect::<Vec<_>>().join(";"),
+        Txn::Create(c) => format!("{},{},{}", create(c, destination), c.ephemeral, c.parent_cversion),
+        Txn::CreateContainer(c) => format!("{},{}", create(c, destination), c.parent_cversion),
+        Txn::CreateTtl(c, ttl) => format!("{},{},{ttl}", create(c, destination), c.parent_cversion),
+        Txn::SetData { path, data, version } => format!(
+            "{},{},{version}",
+            escape(path),
+            destination.data_text(data.as_deref().unwrap_or_default())
+        ),
+        Txn::Multi(parts) => parts.iter().map(|p| part(p, destination)).collect::<Vec<_>>().join(";"),
         Txn::CloseSession { paths: None } => String::new(),
         Txn::CloseSession { paths: Some(paths) } => {
             let paths: Vec<String> = paths.iter().map(|p| quoted(p)).collect();
@@ -137,23 +155,24 @@ fn text(txn: &Txn) -> String {
     }
 }
 
-fn create(c: &CreateTxn) -> String {
+fn create(c: &CreateTxn, destination: Destination) -> String {
     let acl: Vec<String> = c.acl.iter().map(|a| format!("{}\n", acl_text(a))).collect();
-    format!("{},{},[{}]", c.path, lossy(c.data.as_deref()), acl.join(", "))
+    format!(
+        "{},{},[{}]",
+        escape(&c.path),
+        destination.data_text(c.data.as_deref().unwrap_or_default()),
+        acl.join(", ")
+    )
 }
 
-fn part(p: &SubTxn) -> String {
+fn part(p: &SubTxn, destination: Destination) -> String {
     let mut body = Vec::new();
     txn::encode_body(&p.txn, &mut body);
-    format!("{}:{}", kind_name(p.kind), String::from_utf8_lossy(&body))
+    format!("{}:{}", kind_name(p.kind), destination.data_text(&body))
 }
 
 fn acl_text(a: &Acl) -> String {
     format!("{},s{{{},{}}}", a.perms, quoted(&a.id.scheme), quoted(&a.id.id))
-}
-
-fn lossy(data: Option<&[u8]>) -> String {
-    String::from_utf8_lossy(data.unwrap_or(&[])).into_owned()
 }
 
 /// `ToStringOutputArchive.escapeString`.
@@ -167,7 +186,7 @@ fn quoted(s: &str) -> String {
             c => text.push(c),
         }
     }
-    text
+    escape(&text).into_owned()
 }
 
 /// One transaction as JSON.

@@ -8,6 +8,7 @@
 pub(super) mod log;
 mod snapshot;
 
+use crate::cli::output::{self, Destination};
 use crate::config::settings::Compression;
 use crate::os::clock;
 use crate::storage::SnapshotFile;
@@ -67,9 +68,14 @@ impl From<io::Error> for Stop {
 
 /// Runs `oxkeeper dump`; returns the exit code.
 pub fn run(args: &DumpArgs) -> i32 {
-    let mut out = BufWriter::new(io::stdout().lock());
+    let destination = Destination::of_stdout();
+    let mut out = BufWriter::new(match args.what {
+        // The only format that shows data as it is; the others use Base64.
+        What::Log { json: false, .. } => destination.stdout(),
+        _ => Box::new(output::stdout()),
+    });
     let done = match &args.what {
-        What::Log { file, json } => log::dump(file, *json, &mut out),
+        What::Log { file, json } => log::dump(file, *json, destination, &mut out),
         What::Snapshot { file, ncdu: true, .. } => snapshot::ncdu(file, clock::wall_ms(), &mut out),
         What::Snapshot { file, data, json, ncdu: false } => snapshot::dump(file, *data, *json, &mut out),
     };

@@ -43,7 +43,8 @@ fn logs_are_listed_as_txn_log_toolkit_lists_them() {
             continue;
         }
         let mut out = Vec::new();
-        log::dump(&file, false, &mut out).unwrap_or_else(|e| panic!("{}: {e:?}", file.display()));
+        log::dump(&file, false, Destination::Program, &mut out)
+            .unwrap_or_else(|e| panic!("{}: {e:?}", file.display()));
         let ours = clean(&String::from_utf8(out).unwrap());
         let expected = expected.replace("createTtl", "createTTL");
         let lines = |t: &str| t.lines().filter(|l| !l.is_empty()).map(str::to_owned).collect::<Vec<_>>();
@@ -85,7 +86,7 @@ fn snapshots_are_listed_as_snapshot_formatter_lists_them() {
 fn json_is_one_object_a_line() {
     for (file, _) in listings("log.") {
         let mut out = Vec::new();
-        log::dump(&file, true, &mut out).unwrap();
+        log::dump(&file, true, Destination::Program, &mut out).unwrap();
         for line in String::from_utf8(out).unwrap().lines() {
             let o: serde_json::Value = serde_json::from_str(line).unwrap();
             assert!(o["zxid"].is_string() && o["type"].is_string(), "{line}");
@@ -109,7 +110,7 @@ fn a_damaged_log_is_printed_up_to_the_damage() {
     let path = dir.path().join("log.1");
     fs::write(&path, bytes).unwrap();
     let mut out = Vec::new();
-    match log::dump(&path, false, &mut out) {
+    match log::dump(&path, false, Destination::Program, &mut out) {
         Err(Stop::File(text)) => assert!(text.contains("checksum") && text.contains("offset"), "{text}"),
         other => panic!("{other:?}"),
     }

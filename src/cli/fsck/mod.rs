@@ -11,6 +11,7 @@ mod loader;
 mod repair;
 
 use super::progress::Progress;
+use crate::cli::output;
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
@@ -45,7 +46,7 @@ pub struct FsckArgs {
 pub fn run(args: &FsckArgs) -> i32 {
     let log = args.data_log_dir.as_ref().unwrap_or(&args.data_dir);
     let dirs = Dirs::new(&args.data_dir, log);
-    let mut out = io::stdout().lock();
+    let mut out = output::stdout();
     let backup = args.backup.as_deref().filter(|_| args.repair);
     match check(&RealDisk::new(), &dirs, backup, &mut out, &mut Progress::to_stderr()) {
         Ok(true) => 0,

@@ -2,12 +2,15 @@
 //!
 //! # Invariants
 //!
-//! * Text is ZooKeeper's to the letter, on the stream (out or err) that ZooKeeper uses.
+//! * Text is ZooKeeper's to the letter, on the stream (out or err) that ZooKeeper uses, except that control characters are
+//!   escaped. Data that is piped is written byte for byte.
 //! * JSON is one object a line, on standard output only.
 
 use super::localtime;
+use crate::cli::output::{self, Destination};
 use crate::client::{ClientError, WatchedEvent};
 use crate::error::Code;
+use crate::types::text::{escape, escape_lines};
 use crate::types::{Acl, Stat, perms};
 use base64::Engine as _;
 use serde_json::{Value, json};
@@ -61,19 +64,27 @@ pub struct Voice {
 impl Voice {
     /// Says it. A reader that went away is none of the command's business.
     pub fn say(self, answer: &Answer) {
+        if let Answer::Data(Some(data), Format::Plain, stat) = answer
+            && !self.json
+            && Destination::of_stdout() == Destination::Program
+        {
+            let mut out = Destination::Program.stdout();
+            let _ = out.write_all(data).and_then(|()| write!(out, "\n{}", stat_text(stat.as_ref())));
+            return;
+        }
         let (out, err) = self.render(answer);
-        let _ = std::io::stdout().lock().write_all(out.as_bytes());
-        let _ = std::io::stderr().lock().write_all(err.as_bytes());
+        let _ = output::stdout().write_all(out.as_bytes());
+        let _ = output::stderr().write_all(err.as_bytes());
     }
 
     /// The text for standard output and for standard error.
     pub fn render(self, answer: &Answer) -> (String, String) {
         if self.json {
-            return (format!("{}\n", to_json(answer)), String::new());
+            return (format!("{}\n", escape_lines(&to_json(answer).to_string())), String::new());
         }
         match answer {
             Answer::Note(text) => (String::new(), format!("{text}\n")),
-            Answer::Created(path) => (String::new(), format!("Created {path}\n")),
+            Answer::Created(path) => (String::new(), format!("Created {}\n", escape(path))),
             other => (to_text(other), String::new()),
         }
     }
@@ -83,8 +94,10 @@ fn to_text(answer: &Answer) -> String {
     match answer {
         Answer::Line(_, text) | Answer::Note(text) => format!("{text}\n"),
         Answer::Number(_, number) => format!("{number}\n"),
-        Answer::Created(path) | Answer::Path(path) => format!("{path}\n"),
-        Answer::Children(names, stat) => format!("[{}]\n{}", names.join(", "), stat_text(stat.as_ref())),
+        Answer::Created(path) | Answer::Path(path) => format!("{}\n", escape(path)),
+        Answer::Children(names, stat) => {
+            format!("[{}]\n{}", escape(&names.join(", ")), stat_text(stat.as_ref()))
+        }
         Answer::Data(data, format, stat) => {
             let bytes = data.as_deref().unwrap_or(b"null");
             format!("{}\n{}", shown(bytes, *format), stat_text(stat.as_ref()))
@@ -97,13 +110,13 @@ fn to_text(answer: &Answer) -> String {
             }
             text + &stat_text(stat.as_ref())
         }
-        Answer::List(_, items) => format!("[{}]\n", items.join(", ")),
+        Answer::List(_, items) => format!("[{}]\n", escape(&items.join(", "))),
         Answer::Identities(list) => {
             list.iter().fold("Auth scheme: User\n".to_owned(), |text, (scheme, user)| {
-                format!("{text}{scheme}: {user}\n")
+                format!("{text}{}: {}\n", escape(scheme), escape(user))
             })
         }
-        Answer::Event(event) => format!("\nWATCHER::\n\n{event}\n"),
+        Answer::Event(event) => format!("\nWATCHER::\n\n{}\n", escape(&event.to_string())),
     }
 }
 
@@ -156,7 +169,7 @@ fn with_stat(mut object: Value, stat: Option<&Stat>) -> Value {
 
 fn shown(bytes: &[u8], format: Format) -> String {
     match format {
-        Format::Plain => String::from_utf8_lossy(bytes).into_owned(),
+        Format::Plain => Destination::Terminal.data_text(bytes),
         Format::Base64 => base64::engine::general_purpose::STANDARD.encode(bytes),
         Format::Hex => hex_dump(bytes),
     }
@@ -201,7 +214,7 @@ fn stat_text(stat: Option<&Stat>) -> String {
 
 /// An identity in jute's text form.
 fn id_text(acl: &Acl) -> String {
-    let escape = |text: &str| {
+    let quote = |text: &str| {
         let mut out = String::with_capacity(text.len());
         for c in text.chars() {
             match c {
@@ -214,9 +227,9 @@ fn id_text(acl: &Acl) -> String {
                 c => out.push(c),
             }
         }
-        out
+        escape(&out).into_owned()
     };
-    format!("'{},'{}", escape(&acl.id.scheme), escape(&acl.id.id))
+    format!("'{},'{}", quote(&acl.id.scheme), quote(&acl.id.id))
 }
 
 /// Permissions as letters.
@@ -260,9 +273,9 @@ impl Failure {
         if voice.json {
             let code = self.code.map(|c| format!("{c:?}"));
             let line = json!({ "error": { "message": self.message, "code": code, "exit": self.exit } });
-            let _ = writeln!(std::io::stdout().lock(), "{line}");
+            let _ = writeln!(output::stdout(), "{line}");
         } else {
-            let _ = writeln!(std::io::stderr().lock(), "{}", self.message);
+            let _ = writeln!(output::stderr(), "{}", self.message);
         }
     }
 }

@@ -9,6 +9,7 @@ use super::walk::child;
 use super::walk::sort;
 use crate::client::Client;
 use crate::limits::SHELL_COMPLETION_MS;
+use crate::types::text::is_control;
 use rustyline::completion::Completer;
 use rustyline::highlight::Highlighter;
 use rustyline::hint::Hinter;
@@ -51,6 +52,8 @@ pub fn candidates(before: &str, children: &dyn Fn(&str) -> Vec<String>) -> (usiz
     let directory = if cut == 0 { "/" } else { word.get(..cut).unwrap_or("/") };
     let prefix = word.get(cut + 1..).unwrap_or_default();
     let mut names = children(directory);
+    // The line editor prints candidates as they are, and an escaped name would be another path.
+    names.retain(|name| !name.contains(is_control));
     sort(&mut names);
     let found = names.iter().filter(|n| n.starts_with(prefix)).map(|n| child(directory, n)).collect();
     (start, found)

@@ -6,6 +6,7 @@
 
 use super::complete::{Completion, children_of};
 use super::{Next, Shell};
+use crate::cli::output;
 use crate::limits::SHELL_HISTORY_LINES;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
@@ -37,7 +38,7 @@ fn plain(shell: &mut Shell) {
     loop {
         if !shell.voice.json {
             print!("{}", shell.prompt());
-            let _ = std::io::stdout().flush();
+            let _ = output::stdout().flush();
         }
         line.clear();
         match stdin.lock().read_line(&mut line) {

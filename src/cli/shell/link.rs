@@ -5,6 +5,7 @@
 //! * Events that arrived before a reply are printed before the reply's answer.
 
 use super::answer::{Answer, Voice};
+use crate::cli::output;
 use crate::client::{
     Blocking, Client, ClientConfig, ClientError, EventType, Events, SessionState, WatchedEvent, answered,
 };
@@ -34,7 +35,7 @@ impl Watching {
     pub fn new(voice: Voice, states: bool) -> Watching {
         let print: Print = Box::new(|text| {
             use std::io::Write as _;
-            let mut out = std::io::stdout().lock();
+            let mut out = output::stdout();
             let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
         });
         Watching { on: Arc::new(AtomicBool::new(true)), print: Arc::new(Mutex::new(print)), voice, states }

@@ -10,6 +10,7 @@ use super::options::Parsed;
 use super::walk;
 use crate::client::ClientError;
 use crate::error::Code;
+use crate::types::text::escape;
 use crate::types::{Acl, CreateMode};
 use std::collections::BTreeMap;
 
@@ -77,7 +78,7 @@ pub fn list(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
             Err(f) => return Err(f),
         }
     }
-    lines.into_iter().for_each(|line| sh.say(Answer::Line("quota", line)));
+    lines.into_iter().for_each(|line| sh.say(Answer::Line("quota", escape(&line).into_owned())));
     Ok(())
 }
 

@@ -25,7 +25,12 @@ fn flags(words: &[&str]) -> Flags {
 
 fn dumped(path: &Path, words: &[&str], answers: &str) -> (Result<(), Stop>, String) {
     let mut out = Vec::new();
-    let done = dump(path, &flags(words), &mut answers.as_bytes(), &mut out);
+    let done = dump(
+        path,
+        &Flags { destination: Destination::Program, ..flags(words) },
+        &mut answers.as_bytes(),
+        &mut out,
+    );
     (done, String::from_utf8_lossy(&out).into_owned())
 }
 

@@ -13,6 +13,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::os::clock;
 use crate::types::java::java_iso8601;
+use crate::types::text::escape;
 
 /// How lines look.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -82,16 +83,13 @@ struct Clean<'a, 'w> {
 
 impl fmt::Write for Clean<'_, '_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        let tabs = self.tabs;
-        let dirty =
-            |c: char| (c.is_control() && !(tabs && c == '\t')) || matches!(c, '\u{2028}' | '\u{2029}');
-        if !text.contains(dirty) {
-            return self.line.write_str(text);
+        for (index, field) in text.split('\t').enumerate() {
+            if index > 0 {
+                self.line.write_str(if self.tabs { "\t" } else { "\\t" })?;
+            }
+            self.line.write_str(&escape(field))?;
         }
-        text.chars().try_for_each(|c| match dirty(c) {
-            true => write!(self.line, "{}", c.escape_default()),
-            false => self.line.write_char(c),
-        })
+        Ok(())
     }
 }
 

@@ -154,6 +154,8 @@ fn panicked(format: Format, queue: Arc<Queue>) -> impl Fn(&std::panic::PanicHook
         let name = thread.name().unwrap_or("unnamed").to_owned();
         let mark = if format == Format::Journal { "<2>" } else { "" };
         let trace = std::backtrace::Backtrace::capture();
+        let info = info.to_string();
+        let info = crate::types::text::escape_lines(&info);
         eprintln!("{mark}FATAL: bug: thread {name} panicked: {info}; the server ends\n{trace}");
     }
 }

@@ -14,6 +14,7 @@ use parking_lot::{Condvar, Mutex};
 
 use super::rolling::Rolling;
 use crate::limits::LOG_QUEUE;
+use crate::types::text::escape_lines;
 
 #[derive(Debug, Default)]
 struct State {
@@ -82,7 +83,8 @@ pub struct Line(Arc<Queue>);
 
 impl Write for Line {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.push(&String::from_utf8_lossy(bytes));
+        // The JSON format escapes only what JSON requires, which leaves C1 controls and the Unicode separators.
+        self.0.push(&escape_lines(&String::from_utf8_lossy(bytes)));
         Ok(bytes.len())
     }
 

@@ -1,0 +1,109 @@
+//! Escaping of text that a client chose, for every output that a person or a line-oriented script reads.
+//!
+//! Watched paths, ACL ids, user names and data may contain any character. Printed as they are, they could drive the
+//! operator's terminal or pass for a line of the server's own.
+//!
+//! Only [control characters](is_control) change, so ordinary text keeps ZooKeeper's formats. The escapes are JSON's
+//! (`\n`, `\r`, `\t`, `\u001b`), which lets a JSON document pass through [`escape_lines`] without changing its value.
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+
+/// Whether a character acts on the display: C0, DEL and C1, the line and paragraph separators, and the controls that
+/// override the direction of the text after them.
+pub fn is_control(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Escapes one value, so that it stays within its line and its tab-separated column.
+pub fn escape(value: &str) -> Cow<'_, str> {
+    escape_where(value, is_control)
+}
+
+/// Escapes finished output, whose line feeds and tabs are its layout. Values that may contain those two have to go
+/// through [`escape`] first.
+pub fn escape_lines(output: &str) -> Cow<'_, str> {
+    escape_where(output, |c| is_control(c) && !matches!(c, '\n' | '\t'))
+}
+
+/// Escapes a value that identifies something, such as the label of a metric: different values stay different.
+///
+/// Every control character becomes `\uXXXX`, and so does a backslash that would be mistaken for the start of one.
+pub fn escape_key(key: &str) -> Cow<'_, str> {
+    if !key.contains(is_control) && !key.contains("\\u") {
+        return Cow::Borrowed(key);
+    }
+    let mut escaped = String::with_capacity(key.len());
+    for (at, c) in key.char_indices() {
+        if is_control(c) || starts_with_code(&key.as_bytes()[at..]) {
+            push_code(&mut escaped, c);
+        } else {
+            escaped.push(c);
+        }
+    }
+    Cow::Owned(escaped)
+}
+
+fn starts_with_code(text: &[u8]) -> bool {
+    let digits = text.strip_prefix(b"\\u").and_then(<[u8]>::first_chunk::<4>);
+    digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
+}
+
+fn escape_where(text: &str, needs_escape: impl Fn(char) -> bool) -> Cow<'_, str> {
+    if !text.contains(&needs_escape) {
+        return Cow::Borrowed(text);
+    }
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            c if !needs_escape(c) => escaped.push(c),
+            '\n' => escaped.push_str("\\n"),
+            '\r' => escaped.push_str("\\r"),
+            '\t' => escaped.push_str("\\t"),
+            c => push_code(&mut escaped, c),
+        }
+    }
+    Cow::Owned(escaped)
+}
+
+fn push_code(out: &mut String, c: char) {
+    // Writing to a string cannot fail.
+    let _ = write!(out, "\\u{:04x}", u32::from(c));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[test]
+    fn ordinary_text_is_unchanged() {
+        for text in ["/hbase/rs/host,16020,1", "CN=a\\, b", "DOMAIN\\user", "\"zäh\" 'שלום' 数据 e\u{301}"]
+        {
+            assert_eq!([escape(text), escape_lines(text), escape_key(text)], [text; 3]);
+        }
+    }
+
+    #[test]
+    fn a_value_loses_its_line_breaks_and_finished_output_keeps_them() {
+        let text = "a\n\tb\r\u{1b}[2J\u{9b}\u{202e}";
+        assert_eq!(escape(text), "a\\n\\tb\\r\\u001b[2J\\u009b\\u202e");
+        assert_eq!(escape_lines(text), "a\n\tb\\r\\u001b[2J\\u009b\\u202e");
+    }
+
+    #[test]
+    fn a_key_cannot_imitate_an_escaped_one() {
+        assert_eq!(escape_key("a\n"), "a\\u000a");
+        assert_eq!(escape_key("a\\u000a"), "a\\u005cu000a");
+    }
+
+    proptest! {
+        #[test]
+        fn json_keeps_its_value(value in "[\\x00-\\xa0\\u{2020}-\\u{2070}]{0,40}") {
+            let json = serde_json::to_string_pretty(&[&value]).unwrap();
+            let escaped = escape_lines(&json);
+            prop_assert!(!escaped.contains(|c| is_control(c) && c != '\n'));
+            prop_assert_eq!(serde_json::from_str::<[String; 1]>(&escaped).unwrap(), [value]);
+        }
+    }
+}
