@@ -94,7 +94,7 @@ impl Report {
     /// Prints it; the exit code: 0 healthy, 1 something found.
     pub fn end(mut self, json: bool) -> i32 {
         self.findings.sort_by_key(|f| Reverse(f.severity));
-        let out = &mut io::stdout().lock();
+        let out = &mut crate::cli::output::stdout();
         let written = match json {
             true => serde_json::to_writer_pretty(&mut *out, &self)
                 .map_err(io::Error::from)
@@ -131,7 +131,7 @@ impl Report {
 
 /// Without control characters.
 fn clean(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() && c != '\n' { '?' } else { c }).collect()
+    text.chars().map(|c| if crate::types::text::is_control(c) { '?' } else { c }).collect()
 }
 
 #[cfg(test)]
