@@ -308,6 +308,22 @@ fn unsafe_code_is_confined_to_kerberos() {
     fail(&problems);
 }
 
+/// `cli::output` escapes control characters, which a handle from the standard library would pass on.
+#[test]
+fn commands_print_through_the_output_module() {
+    // `progress` needs a carriage return. The others escape what they print themselves.
+    let exempt = ["output", "progress", "acl", "audit"];
+    let mut problems = Vec::new();
+    for line in lines("cli") {
+        let text = line.text.replace("io::stdout().is_terminal()", "");
+        let is_exempt = module_of(&line.file).iter().any(|name| exempt.contains(&name.as_str()));
+        if !is_exempt && ["io::stdout()", "io::stderr()", "eprint!("].iter().any(|raw| text.contains(raw)) {
+            problems.push(format!("{}:{}: print through cli::output", line.file.display(), line.number));
+        }
+    }
+    fail(&problems);
+}
+
 /// Cargo finds test programs by themselves, `make test` names them.
 #[test]
 fn make_test_runs_every_test_program() {

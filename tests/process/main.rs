@@ -20,6 +20,7 @@ mod fair_share;
 mod fips;
 #[path = "../support/ensemble/mod.rs"]
 mod harness;
+mod hostile_text;
 mod lifecycle;
 mod long_requests;
 mod metrics;
