@@ -1,76 +1,300 @@
-//! Growing an ensemble and replacing its disks, with the members started in different orders.
+//! Growing, shrinking and repairing an ensemble, with the members started in different orders.
+//!
+//! Every create that was acknowledged before, during or after the change must be on every member at the end.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
-use oxkeeper::client::{Blocking, ClientConfig};
+use oxkeeper::client::{Blocking, ClientConfig, ClientError};
 use oxkeeper::types::{Acl, CreateMode};
 
 use super::{rounds, turn};
+use crate::harness::group::SETTLE;
+use crate::harness::member::{Member, Mode};
 use crate::harness::{Group, Plan};
 use crate::support::Kind;
 
-/// What the ensemble is before all of its members are started.
+/// A change of an ensemble. The members with the lowest numbers are the ones that are there before and after.
 #[derive(Clone, Copy, Debug)]
-enum Before {
+enum Way {
+    /// All members are stopped, and started with another list of servers.
+    Restart {
+        from: Size,
+        to: Size,
+    },
+    GrowByReconfig {
+        from: u64,
+        to: u64,
+        joiner: Joiner,
+    },
+    ShrinkByReconfig {
+        from: u64,
+        to: u64,
+    },
+    /// These directories of an ensemble of three are lost.
+    Replace(&'static [(u64, &'static str)]),
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Size {
     Standalone,
-    EnsembleOfOne,
-    ThreeOfFive,
-    TwoDisksReplaced,
-    LogDiskReplaced,
+    Voters(u64),
 }
 
-const WAYS: [Before; 5] = [
-    Before::Standalone,
-    Before::EnsembleOfOne,
-    Before::ThreeOfFive,
-    Before::TwoDisksReplaced,
-    Before::LogDiskReplaced,
+/// The role that a new member has in its own first configuration. ZooKeeper's guide describes both.
+#[derive(Clone, Copy, Debug)]
+enum Joiner {
+    Observer,
+    Participant,
+}
+
+/// `make test` runs the first [`FEW`].
+const WAYS: [Way; 14] = [
+    Way::Restart { from: Size::Standalone, to: Size::Voters(3) },
+    Way::Restart { from: Size::Voters(1), to: Size::Voters(3) },
+    Way::Restart { from: Size::Voters(3), to: Size::Voters(5) },
+    Way::Replace(&[(2, "data"), (2, "txlog"), (3, "data"), (3, "txlog")]),
+    Way::Replace(&[(3, "txlog")]),
+    Way::GrowByReconfig { from: 1, to: 3, joiner: Joiner::Observer },
+    Way::GrowByReconfig { from: 3, to: 5, joiner: Joiner::Participant },
+    Way::ShrinkByReconfig { from: 3, to: 1 },
+    Way::Restart { from: Size::Voters(5), to: Size::Voters(3) },
+    Way::GrowByReconfig { from: 1, to: 3, joiner: Joiner::Participant },
+    Way::GrowByReconfig { from: 3, to: 5, joiner: Joiner::Observer },
+    Way::ShrinkByReconfig { from: 5, to: 3 },
+    Way::Restart { from: Size::Voters(3), to: Size::Voters(1) },
+    Way::Restart { from: Size::Voters(3), to: Size::Standalone },
 ];
+const FEW: usize = 9;
 
-fn connect(address: &str) -> Blocking {
-    let config = ClientConfig::new(address).expect("an address").timeout(Duration::from_secs(60));
-    Blocking::connect(config).expect("a session").0
+impl Size {
+    fn members(self) -> u64 {
+        match self {
+            Size::Standalone => 1,
+            Size::Voters(count) => count,
+        }
+    }
 }
 
-/// Runs the first `count` members as an ensemble of their own, writes `/kept`, and kills them.
-fn write_with(group: &mut Group, count: usize, more: &[&str]) -> Result<(), String> {
-    let servers = &group.server_lines()[..count];
-    let lines: Vec<String> =
-        group.lines.iter().cloned().chain(more.iter().map(|line| (*line).to_owned())).collect();
-    for member in &mut group.members[..count] {
-        let config = member.write_config(&group.site, servers, &lines)?;
-        member.launch(&group.site, &config)?;
-    }
-    let zk = connect(&group.members[0].address());
-    zk.wait(zk.client().create("/kept", None, &[Acl::open()], CreateMode::Persistent)).expect("created");
-    // A member may apply a transaction before its own disk has it, but a clean stop syncs the log.
-    group.members[0].stop();
-    group.members.iter_mut().for_each(crate::harness::member::Member::kill);
-    Ok(())
+/// One change of one ensemble.
+struct Round {
+    group: Group,
+    /// Selects the start order.
+    lap: usize,
+    acknowledged: Vec<String>,
 }
 
-fn prepare(before: Before) -> Result<Group, String> {
-    let voters = if matches!(before, Before::ThreeOfFive) { 5 } else { 3 };
-    let lines = ["preAllocSize=64", "dataLogDir={home}/txlog"].map(str::to_owned).to_vec();
-    let mut group = Group::new(&Plan { lines, ..Plan::of(&vec![Kind::Oxkeeper; voters]) })?;
-    match before {
-        Before::Standalone => write_with(&mut group, 1, &[])?,
-        Before::EnsembleOfOne => write_with(&mut group, 1, &["standaloneEnabled=false"])?,
-        _ => write_with(&mut group, 3, &[])?,
+impl Round {
+    fn run(way: Way, lap: usize) -> Result<usize, String> {
+        let (members, by_reconfig) = match way {
+            Way::Restart { from, to } => (from.members().max(to.members()), false),
+            Way::GrowByReconfig { to, .. } => (to, true),
+            Way::ShrinkByReconfig { from, .. } => (from, true),
+            Way::Replace(_) => (3, false),
+        };
+        let mut plan = Plan::of(&vec![Kind::Oxkeeper; members as usize]);
+        plan.lines = ["preAllocSize=64", "dataLogDir={home}/txlog"].map(str::to_owned).to_vec();
+        if by_reconfig {
+            plan.lines.extend(["reconfigEnabled=true", "skipACL=yes"].map(str::to_owned));
+        }
+        let mut round = Round { group: Group::new(&plan)?, lap, acknowledged: Vec::new() };
+        let outcome = match way {
+            Way::Restart { from, to } => round.restart(from, to),
+            Way::GrowByReconfig { from, to, joiner } => round.grow_by_reconfig(from, to, joiner),
+            Way::ShrinkByReconfig { from, to } => round.shrink_by_reconfig(from, to),
+            Way::Replace(lost) => round.replace(lost),
+        };
+        outcome.map_err(|why| format!("{why}\n{}", round.group.logs()))?;
+        Ok(round.acknowledged.len())
     }
-    let lost: &[(u64, &str)] = match before {
-        Before::TwoDisksReplaced => &[(2, "data"), (2, "txlog"), (3, "data"), (3, "txlog")],
-        Before::LogDiskReplaced => &[(3, "txlog")],
-        _ => &[],
-    };
-    for (id, dir) in lost {
-        std::fs::remove_dir_all(group.member(*id).home().join(dir)).map_err(|e| e.to_string())?;
+
+    fn restart(&mut self, from: Size, to: Size) -> Result<(), String> {
+        self.begin_with(from)?;
+        if to.members() < from.members() {
+            // A write that a bare majority acknowledges is on each of its members, and so is everything before it.
+            for id in from.members() / 2 + 2..=from.members() {
+                self.group.member(id).stop();
+            }
+            self.write_at(1)?;
+        }
+        self.kill_all();
+        self.configure(to)?;
+        self.start_and_verify(to.members())
     }
-    Ok(group)
+
+    fn replace(&mut self, lost: &[(u64, &str)]) -> Result<(), String> {
+        self.begin_with(Size::Voters(3))?;
+        // A member may apply a transaction before its own disk has it, but a clean stop syncs the log.
+        self.group.member(1).stop();
+        self.kill_all();
+        for (id, dir) in lost {
+            std::fs::remove_dir_all(self.group.member(*id).home().join(dir)).map_err(|e| e.to_string())?;
+        }
+        self.configure(Size::Voters(3))?;
+        self.start_and_verify(3)
+    }
+
+    fn grow_by_reconfig(&mut self, from: u64, to: u64, joiner: Joiner) -> Result<(), String> {
+        self.begin_with(Size::Voters(from))?;
+        self.kill_all();
+        let role = match joiner {
+            Joiner::Observer => "observer",
+            Joiner::Participant => "participant",
+        };
+        for id in from + 1..=to {
+            let mut servers = self.voter_lines(from);
+            servers.push(server_line(self.group.member(id), role));
+            self.write_config(id, &servers, Size::Voters(from))?;
+        }
+        self.start_and_verify(to)?;
+        self.reconfigure(to)?;
+        // The remaining members are a quorum only if the new ones vote.
+        let killed = to / 2;
+        (1..=killed).for_each(|id| self.group.member(id).kill());
+        (killed + 1..=to).try_for_each(|id| self.verify_at(id))?;
+        self.kill_all();
+        self.start_and_verify(to)
+    }
+
+    fn shrink_by_reconfig(&mut self, from: u64, to: u64) -> Result<(), String> {
+        self.begin_with(Size::Voters(from))?;
+        self.kill_all();
+        self.start_and_verify(from)?;
+        self.reconfigure(to)?;
+        self.kill_all();
+        self.start_and_verify(to)
+    }
+
+    /// Starts the ensemble as it is before the change, and writes to it.
+    fn begin_with(&mut self, size: Size) -> Result<(), String> {
+        self.configure(size)?;
+        (1..=size.members()).try_for_each(|id| self.launch(id))?;
+        self.write_at(1)
+    }
+
+    fn voter_lines(&self, count: u64) -> Vec<String> {
+        self.group.members[..count as usize].iter().map(|member| server_line(member, "participant")).collect()
+    }
+
+    fn configure(&self, size: Size) -> Result<(), String> {
+        let servers = self.voter_lines(size.members());
+        (1..=size.members()).try_for_each(|id| self.write_config(id, &servers, size))
+    }
+
+    fn write_config(&self, id: u64, servers: &[String], size: Size) -> Result<(), String> {
+        let mut lines = self.group.lines.clone();
+        lines.push(format!("standaloneEnabled={}", matches!(size, Size::Standalone)));
+        self.group.members[id as usize - 1].write_config(&self.group.site, servers, &lines).map(drop)
+    }
+
+    /// Starts a member on the configuration that it has, which a reconfiguration may have rewritten.
+    fn launch(&mut self, id: u64) -> Result<(), String> {
+        let member = &mut self.group.members[id as usize - 1];
+        member.launch(&self.group.site, &member.config())
+    }
+
+    fn kill_all(&mut self) {
+        self.group.members.iter_mut().for_each(Member::kill);
+    }
+
+    /// Starts the first `count` members in the order of this lap, and checks each of them.
+    fn start_and_verify(&mut self, count: u64) -> Result<(), String> {
+        // Six laps cover every order of three members, and the next six repeat them without a pause. The stride has
+        // no factor in common with the 120 orders of five, and spreads the laps over them.
+        let order = permutation((1..=count).collect(), 5 + self.lap * 43);
+        let pause = Duration::from_millis([600, 0][self.lap / 6 % 2]);
+        println!("  started as {order:?}, {pause:?} apart");
+        for id in order {
+            self.launch(id)?;
+            sleep(pause);
+        }
+        (1..=count).try_for_each(|id| self.verify_at(id))
+    }
+
+    /// Makes the first `count` members the voters, while a client writes.
+    fn reconfigure(&mut self, count: u64) -> Result<(), String> {
+        let members = self.voter_lines(count).join(",");
+        let address = self.group.member(1).address();
+        let writer = connect(&address)?;
+        let admin = connect(&address)?;
+        let done = AtomicBool::new(false);
+        let (outcome, written) = std::thread::scope(|scope| {
+            let writing = scope.spawn(|| {
+                let mut written = Vec::new();
+                while !done.load(Ordering::Relaxed) {
+                    written.extend(create(&writer));
+                    sleep(Duration::from_millis(2));
+                }
+                written
+            });
+            // The request is refused until the joiners are in sync, and a change of leader can lose its reply.
+            let outcome = retry(|| admin.wait(admin.client().reconfig(None, None, Some(&members), -1)));
+            let outcome = outcome.and_then(|_| retry(|| create(&admin)));
+            done.store(true, Ordering::Relaxed);
+            (outcome, writing.join().expect("the writer does not panic"))
+        });
+        self.acknowledged.extend(written);
+        self.acknowledged.push(outcome.map_err(|why| format!("reconfig: {why}"))?);
+        for id in 1..=count {
+            self.verify_at(id)?;
+            retry(|| match self.group.member(id).mode() {
+                Some(Mode::Leader | Mode::Follower) => Ok(()),
+                mode => Err(format!("server {id} is {mode:?}")),
+            })?;
+        }
+        Ok(())
+    }
+
+    fn write_at(&mut self, id: u64) -> Result<(), String> {
+        let zk = connect(&self.group.member(id).address())?;
+        self.acknowledged.push(retry(|| create(&zk))?);
+        zk.close();
+        Ok(())
+    }
+
+    /// Checks that a member accepts a write and has all earlier ones.
+    fn verify_at(&mut self, id: u64) -> Result<(), String> {
+        let zk = connect(&self.group.member(id).address())?;
+        self.acknowledged.push(retry(|| create(&zk))?);
+        let names = retry(|| zk.wait(zk.client().children("/", false)))?;
+        zk.close();
+        let mut present: BTreeSet<String> = names.iter().map(|name| format!("/{name}")).collect();
+        // After a loss the same sequence number is given out again, so each znode accounts for one write only.
+        let lost: Vec<&String> = self.acknowledged.iter().filter(|path| !present.remove(*path)).collect();
+        if lost.is_empty() { Ok(()) } else { Err(format!("server {id} has lost {lost:?}")) }
+    }
+}
+
+fn server_line(member: &Member, role: &str) -> String {
+    format!("{}:{role};127.0.0.1:{}", member.server_line(), member.port())
+}
+
+fn connect(address: &str) -> Result<Blocking, String> {
+    let config = || ClientConfig::new(address).expect("an address").timeout(Duration::from_secs(60));
+    let (zk, _) = retry(|| Blocking::connect(config())).map_err(|why| format!("{address}: {why}"))?;
+    Ok(zk)
+}
+
+fn create(zk: &Blocking) -> Result<String, ClientError> {
+    zk.wait(zk.client().create("/kept-", None, &[Acl::open()], CreateMode::PersistentSequential))
+}
+
+/// Repeats an attempt until it succeeds, for at most [`SETTLE`].
+fn retry<T, E: ToString>(mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, String> {
+    let deadline = Instant::now() + SETTLE;
+    loop {
+        match attempt() {
+            Ok(value) => return Ok(value),
+            Err(why) if Instant::now() > deadline => return Err(why.to_string()),
+            Err(_) => sleep(Duration::from_millis(50)),
+        }
+    }
 }
 
 /// The permutation of `ids` with this number.
-fn order(mut ids: Vec<u64>, mut number: usize) -> Vec<u64> {
+fn permutation(mut ids: Vec<u64>, mut number: usize) -> Vec<u64> {
     let mut order = Vec::new();
     while !ids.is_empty() {
         let left = ids.len();
@@ -80,32 +304,26 @@ fn order(mut ids: Vec<u64>, mut number: usize) -> Vec<u64> {
     order
 }
 
-fn round(number: usize) -> Result<(), String> {
-    let before = WAYS[number % WAYS.len()];
-    let mut group = prepare(before)?;
-    // Seven has no factor in common with the number of ways or of orders, so each way meets each order.
-    let order = order(group.ids(), 5 + number / WAYS.len() * 7);
-    let pause = Duration::from_millis([600, 0][number / 30 % 2]);
-    println!("round {number}: {before:?}, started as {order:?}, {pause:?} apart");
-    for id in order {
-        group.launch(id)?;
-        std::thread::sleep(pause);
-    }
-    group.wait_all()?;
-    for address in group.addresses() {
-        let zk = connect(&address);
-        zk.wait(zk.client().sync("/")).expect("synced");
-        let written = zk.wait(zk.client().set("/kept", Some(b"still here"), -1));
-        written.map_err(|e| format!("/kept at {address}: {e}\n{}", group.logs()))?;
-        zk.close();
-    }
-    Ok(())
-}
-
+/// `OXKEEPER_ROUNDS=17,31` runs only these rounds.
 #[test]
-fn growing_and_repairing_lose_nothing_in_any_start_order() {
+fn growing_shrinking_and_repairing_lose_nothing_in_any_start_order() {
     let _turn = turn();
-    for number in 0..rounds(WAYS.len(), 200) {
-        round(number).unwrap_or_else(|why| panic!("round {number}: {why}"));
+    let numbers: Vec<usize> = match std::env::var("OXKEEPER_ROUNDS") {
+        Ok(list) => list.split(',').map(|number| number.parse().expect("a number")).collect(),
+        Err(_) => (0..rounds(FEW, 200)).collect(),
+    };
+    let mut failed = Vec::new();
+    for number in numbers {
+        let way = WAYS[number % WAYS.len()];
+        println!("round {number}: {way:?}");
+        let began = Instant::now();
+        match Round::run(way, number / WAYS.len()) {
+            Ok(writes) => println!("  ok: {writes} acknowledged writes kept, {:.1?}", began.elapsed()),
+            Err(why) => {
+                println!("  FAILED: {why}");
+                failed.push(number);
+            }
+        }
     }
+    assert!(failed.is_empty(), "rounds {failed:?} failed");
 }
