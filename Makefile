@@ -9,7 +9,7 @@ OX      = $(OUT)/$(PROFILE)/oxkeeper
 # Tests that wait for servers share the build of the unit tests: optimising them costs more than it saves.
 PLAIN   = $(CARGO) test --config 'profile.dev.package.oxkeeper.opt-level=0' --locked
 
-.PHONY: help run run-secure run-standalone quick build setup package image package-test check test oracle clients hadoop process mixed sim-long bench fuzz fips fmt clean-run
+.PHONY: help run run-secure run-standalone quick build setup package image package-test check test oracle clients hadoop process mixed upgrade sim-long bench fuzz fips fmt clean-run
 
 help:       ## this list
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile | expand -t 18
@@ -77,6 +77,11 @@ process:    ## real servers with Kerberos and TLS: 50 leader kills, 20 partition
 mixed:      ## ensembles of Java's servers and ours, 3.4 to 3.9, all cells; fails where one cannot run
 	@packaging/setup.sh all
 	OXKEEPER_MIXED=full $(PLAIN) --test interop mixed:: -- --nocapture --test-threads=1 $(ARGS)
+
+upgrade:    ## the previous release, built from git history: its directories, and a rolling upgrade from it under load
+	@packaging/setup.sh all
+	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
+	OXKEEPER_PREVIOUS_BINARY=$$previous $(PLAIN) --test process ensemble::upgrade -- --nocapture --test-threads=1 $(ARGS)
 
 sim-long:   ## 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others) and crash images of a member
 	env $(ARGS) OXKEEPER_SIM_SEEDS=$${OXKEEPER_SIM_SEEDS:-20000} $(CARGO) test --release --locked --test sim no_seed -- --nocapture

@@ -37,7 +37,18 @@ pub fn command(args: &[&str]) -> Command {
 
 /// `oxkeeper serve`.
 pub fn serve_command(spec: &Spec, config: &Path) -> Command {
-    let mut command = command(&["serve"]);
+    with_settings(command(&["serve"]), spec, config)
+}
+
+/// `serve` of an earlier release. It runs as the user of the tests and without the old kernel's filter, which it
+/// need not support.
+pub fn serve_command_of(binary: &Path, spec: &Spec, config: &Path) -> Command {
+    let mut command = Command::new(binary);
+    command.arg("serve");
+    with_settings(command, spec, config)
+}
+
+fn with_settings(mut command: Command, spec: &Spec, config: &Path) -> Command {
     command.args(&spec.flags).arg(config);
     command.envs(spec.env.iter().map(|(name, value)| (name, value)));
     command

@@ -16,6 +16,7 @@ mod operations;
 mod quarantine;
 mod restored;
 mod second_site;
+mod upgrade;
 mod wan;
 
 use std::fmt::Write as _;

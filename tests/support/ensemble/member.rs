@@ -40,6 +40,8 @@ pub struct Member {
     pub id: u64,
     /// Which server runs on it.
     pub kind: Kind,
+    /// An earlier release of Oxkeeper that runs instead of the binary under test.
+    pub binary: Option<PathBuf>,
     /// Without a vote.
     pub observer: bool,
     /// Its host as server lines name it.
@@ -78,6 +80,7 @@ impl Member {
         Member {
             id,
             kind,
+            binary: None,
             observer,
             host,
             lines: Vec::new(),
@@ -186,9 +189,10 @@ impl Member {
     /// Why the machine has no such server.
     pub fn launch(&mut self, site: &Site, config: &Path) -> Result<(), String> {
         let spec = Spec { flags: site.flags(&self.host), env: site.env(), heap_mib: 192, ..Spec::default() };
-        let command = match self.kind {
-            Kind::Oxkeeper => ox::serve_command(&spec, config),
-            java => java::serve_command(java, &spec, config)?,
+        let command = match (self.kind, &self.binary) {
+            (Kind::Oxkeeper, None) => ox::serve_command(&spec, config),
+            (Kind::Oxkeeper, Some(binary)) => ox::serve_command_of(binary, &spec, config),
+            (java, _) => java::serve_command(java, &spec, config)?,
         };
         let command = self.within(command);
         self.verdict = (self.kind == Kind::Oxkeeper).then(|| Verdict::before(&command)).transpose()?;

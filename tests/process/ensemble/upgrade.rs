@@ -1,0 +1,183 @@
+//! The previous release beside this build: its directories, and its members in one ensemble with ours.
+//!
+//! `OXKEEPER_PREVIOUS_BINARY` names that release's binary. `make upgrade` builds it and runs these tests.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use oxkeeper::client::{Blocking, ClientConfig, ClientError};
+use oxkeeper::types::{Acl, CreateMode};
+
+use super::{LoadedGroup, plan, shape, turn};
+use crate::harness::group::SETTLE;
+use crate::harness::load::By;
+use crate::harness::member::Member;
+use crate::harness::site::available;
+use crate::harness::{Group, Plan};
+use crate::need;
+use crate::support::Kind;
+
+fn previous_binary() -> Result<PathBuf, String> {
+    let path = std::env::var_os("OXKEEPER_PREVIOUS_BINARY").filter(|path| !path.is_empty());
+    path.map(PathBuf::from).ok_or_else(|| "make upgrade builds the previous release and runs it".to_owned())
+}
+
+/// Starts all members with `binary`, or with the one under test.
+fn launch_all(group: &mut Group, binary: Option<&Path>) {
+    for id in group.ids() {
+        group.member(id).binary = binary.map(Path::to_path_buf);
+        group.launch(id).unwrap_or_else(|why| panic!("{why}"));
+    }
+    if group.members.len() > 1 {
+        group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    }
+}
+
+#[test]
+fn an_ensemble_is_upgraded_and_downgraded_one_member_at_a_time_under_load() {
+    let _turn = turn();
+    let previous = need!("upgrade: one member at a time", previous_binary());
+    need!("upgrade: Kerberos", available());
+    let mut group = Group::new(&plan()).unwrap_or_else(|why| panic!("{why}"));
+    launch_all(&mut group, Some(&previous));
+    let load = group.load(By::Rust, &shape()).unwrap_or_else(|why| panic!("{why}"));
+    let mut loaded = LoadedGroup { group, load, moments: Vec::new() };
+    // The manual says to restart the leader last. The third pass begins with it, as an operator might.
+    for (binary, leader_last) in [(None, true), (Some(previous), true), (None, false)] {
+        let leader = loaded.leader();
+        let mut ids = loaded.group.ids();
+        ids.sort_by_key(|id| (*id == leader) == leader_last);
+        for id in ids {
+            let release = if binary.is_some() { "the previous release" } else { "this build" };
+            loaded.now(format!("server {id} changes to {release}"));
+            let status = loaded.group.member(id).stop();
+            assert_eq!(status.and_then(|s| s.code()), Some(0), "{}", loaded.group.member(id).log_end());
+            loaded.progress();
+            loaded.group.member(id).binary.clone_from(&binary);
+            loaded.join(id);
+            loaded.progress();
+        }
+    }
+    loaded.group.members.iter().for_each(assert_not_repaired);
+    loaded.finish(0);
+}
+
+#[test]
+fn directories_of_the_previous_release_open_unchanged() {
+    let _turn = turn();
+    let previous = need!("upgrade: directories", previous_binary());
+    for members in [1, 3] {
+        for clean_stop in [true, false] {
+            println!("{members} member(s), clean stop: {clean_stop}");
+            reopen(&previous, members, clean_stop);
+        }
+    }
+}
+
+fn reopen(previous: &Path, members: usize, clean_stop: bool) {
+    let mut plan = Plan::of(&vec![Kind::Oxkeeper; members]);
+    plan.lines = ["preAllocSize=64", "snapCount=40", "dataLogDir={home}/txlog"].map(str::to_owned).to_vec();
+    let mut group = Group::new(&plan).unwrap_or_else(|why| panic!("{why}"));
+    launch_all(&mut group, Some(previous));
+    // This session stays open, so its ephemerals must survive too.
+    let owner = connect(&group.members[0]);
+    fill(&owner).unwrap_or_else(|why| panic!("{why}\n{}", group.logs()));
+    let before = read_tree(&owner).expect("the tree");
+    if members > 1 {
+        group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    }
+    // A leader that stops may still log a transaction that is never committed, and the next leader may cut it off.
+    let files: Vec<_> = group.members.iter().flat_map(stored_files).collect();
+    assert!(files.len() > 2 * members, "the previous release rolled no log");
+    for member in &mut group.members {
+        if clean_stop {
+            member.stop();
+        } else {
+            member.kill();
+        }
+    }
+
+    launch_all(&mut group, None);
+    for member in &group.members {
+        let zk = connect(member);
+        assert_eq!(read_tree(&zk).expect("the tree"), before, "server {}", member.id);
+        zk.close();
+        assert_not_repaired(member);
+    }
+    for (path, content) in files {
+        let now = fs::read(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+        assert!(now.starts_with(&content), "{} was rewritten", path.display());
+    }
+}
+
+fn connect(member: &Member) -> Blocking {
+    let config = ClientConfig::new(&member.address()).expect("an address").timeout(Duration::from_secs(120));
+    let (zk, _) = Blocking::start(config).expect("a client");
+    zk.wait_connected(SETTLE).unwrap_or_else(|why| panic!("{why}\n{}", member.log_end()));
+    zk
+}
+
+/// Writes enough for several snapshots and logs.
+fn fill(zk: &Blocking) -> Result<(), ClientError> {
+    let client = zk.client();
+    let open = [Acl::open()];
+    for number in 0..20 {
+        let parent = format!("/parent{number}");
+        let child = format!("{parent}/child");
+        zk.wait(client.create(&parent, None, &open, CreateMode::Container))?;
+        for mode in
+            [CreateMode::Persistent, CreateMode::PersistentSequential, CreateMode::EphemeralSequential]
+        {
+            zk.wait(client.create(&child, Some(b"created"), &open, mode))?;
+        }
+        zk.wait(client.set(&parent, Some(parent.as_bytes()), -1))?;
+        zk.wait(client.set_acl(&parent, &open, -1))?;
+        zk.wait(client.delete(&child, -1))?;
+    }
+    Ok(())
+}
+
+/// Data, stat and ACL of every znode but `/zookeeper/config`, which each member writes at its start.
+fn read_tree(zk: &Blocking) -> Result<BTreeMap<String, String>, ClientError> {
+    let client = zk.client();
+    let mut tree = BTreeMap::new();
+    let mut paths = vec!["/".to_owned()];
+    while let Some(path) = paths.pop() {
+        let children = zk.wait(client.children(&path, false))?;
+        let children = children.iter().map(|name| format!("{}/{name}", path.trim_end_matches('/')));
+        paths.extend(children.filter(|child| child != "/zookeeper/config"));
+        let node = (zk.wait(client.get(&path, false))?, zk.wait(client.get_acl(&path))?);
+        tree.insert(path, format!("{node:?}"));
+    }
+    Ok(tree)
+}
+
+/// A member's snapshots and logs, without the zeros at their ends: a log is preallocated.
+fn stored_files(member: &Member) -> Vec<(PathBuf, Vec<u8>)> {
+    let folders = ["data", "txlog"].map(|dir| member.home().join(dir).join("version-2"));
+    let entries = folders.iter().flat_map(|folder| fs::read_dir(folder).expect("a folder").flatten());
+    let is_stored = |name: &str| {
+        let zxid = name.strip_prefix("log.").or(name.strip_prefix("snapshot."));
+        zxid.is_some_and(|zxid| u64::from_str_radix(zxid, 16).is_ok())
+    };
+    let read = |path: PathBuf| {
+        let mut content = fs::read(&path).expect("a file");
+        content.truncate(content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
+        (path, content)
+    };
+    entries
+        .filter(|entry| is_stored(&entry.file_name().to_string_lossy()))
+        .map(|entry| read(entry.path()))
+        .collect()
+}
+
+/// A member that took its files for damaged or foreign would get the right tree from its leader, and hide the fault.
+fn assert_not_repaired(member: &Member) {
+    for entry in fs::read_dir(member.data_dir()).expect("a folder").flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let is_set_aside = name.contains("damaged") || name.starts_with("before-resync");
+        assert!(!is_set_aside, "server {} made {name}:\n{}", member.id, member.log_end());
+    }
+}
