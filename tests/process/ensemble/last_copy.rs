@@ -171,7 +171,8 @@ impl Round {
     fn begin_with(&mut self, size: Size) -> Result<(), String> {
         self.configure(size)?;
         (1..=size.members()).try_for_each(|id| self.launch(id))?;
-        self.write_at(1)
+        // Every member must have joined: one that is still empty does not vote while another voter is away.
+        (1..=size.members()).rev().try_for_each(|id| self.write_at(id))
     }
 
     fn voter_lines(&self, count: u64) -> Vec<String> {
