@@ -13,7 +13,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::config::EXIT_BAD_CONFIG;
-use crate::limits::{RESCUE_ANSWER, RESCUE_PATIENCE_MS};
+use crate::limits::{ACTION_PATIENCE_MS, RESCUE_ANSWER, RESCUE_PATIENCE_MS};
 
 /// The socket of the manual's examples, and that of the packaged zoo.cfg.
 const USUAL_SOCKETS: [&str; 2] = ["/run/oxkeeper/rescue.sock", "/run/oxkeeper/rescue.socket"];
@@ -76,7 +76,7 @@ pub(super) fn ask(command: &str, socket: &Path, request: &str) -> Result<String,
 
 fn exchange(socket: &Path, request: &str) -> io::Result<String> {
     let mut stream = UnixStream::connect(socket)?;
-    let patience = Some(Duration::from_millis(2 * RESCUE_PATIENCE_MS));
+    let patience = Some(Duration::from_millis(ACTION_PATIENCE_MS + RESCUE_PATIENCE_MS));
     stream.set_read_timeout(patience)?;
     stream.set_write_timeout(patience)?;
     stream.write_all(format!("{request}\n").as_bytes())?;

@@ -96,5 +96,6 @@ pub const MEMBERS_ASKED: usize = 64;
 /// The largest znodes and lists of children are told apart in steps of so many bytes; smaller ones are not tracked.
 pub const SIZE_STEP: u64 = 4096;
 
-/// How long an operator's request waits until a session has ended or the leadership is handed over, ms.
-pub const ACTION_PATIENCE_MS: u64 = 5000;
+/// How long an operator's request waits until a session has ended or the leadership is handed over, ms. It covers a
+/// hand-over (`syncLimit`, usually 10 s) and the election after it, and stays below [`HTTP_ANSWER_MS`].
+pub const ACTION_PATIENCE_MS: u64 = 45_000;

@@ -6,6 +6,7 @@ use oxkeeper::types::{Acl, CreateMode, SessionId};
 use crate::admin::console::digest;
 use crate::admin::http::{Answer, get, request, start};
 use crate::admin::members::{by_state, group};
+use crate::harness::pki::eventually;
 use crate::support::{Kind, Spec};
 
 /// A session with the ephemeral `/lock`, and the page that ends it.
@@ -49,18 +50,24 @@ fn only_an_operator_ends_a_session_and_only_by_the_consoles_own_form() {
 #[test]
 fn any_member_ends_a_session_and_the_leader_hands_over() {
     let (mut group, ports) = group(Kind::Oxkeeper).expect("Oxkeeper");
-    let [follower, leader, observer] = [0, 1, 2].map(|n| by_state(&ports)[n].1);
+    let members = by_state(&ports);
+    let [follower, leader, observer] = [0, 1, 2].map(|n| members[n].1);
     let index = ports.iter().position(|port| *port == follower).expect("a follower");
     let (_session, end) = lock_holder(&group.addresses()[index]);
     group.wait_level().expect("all have the session");
     assert_eq!(request(observer, "POST", &end, &[], &[]).status, 401, "an open console only looks");
-    assert_eq!(ask(observer, "POST", &end, "super:secret").status, 200);
+    let ended = ask(observer, "POST", &end, "super:secret");
+    assert_eq!(ended.status, 200, "{}\n{}", ended.text(), group.logs());
     assert!(get(observer, "/console/tree?path=/lock").text().contains("no such znode"));
 
     let transfer = format!("/console/transfer?to={}", index + 1);
     assert!(!get(leader, "/").text().contains(&transfer));
     assert_eq!(ask(follower, "POST", &transfer, "super:secret").status, 409);
-    assert_eq!(ask(leader, "POST", &transfer, "super:secret").status, 200);
-    group.wait_all().expect("all serve");
-    assert_eq!(get(follower, "/leaderz").status, 200);
+    let handed_over = ask(leader, "POST", &transfer, "super:secret");
+    assert_eq!(handed_over.status, 200, "{}\n{}", handed_over.text(), group.logs());
+    // The member that answered follows the new leader already. With two voters only the chosen one can win.
+    assert_eq!(get(leader, "/readyz").text(), "follower\n", "{}", group.logs());
+    assert_eq!(get(leader, "/commands/lead").json()["leader_id"], index + 1);
+    // The new leader may release its followers a moment before it publishes its own role.
+    eventually("the chosen member leads", || get(follower, "/leaderz").status == 200);
 }

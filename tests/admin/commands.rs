@@ -161,9 +161,10 @@ fn commands_show_what_is_there_and_reset_what_they_say() {
     assert_eq!(json("srst")["error"], Value::Null);
     assert!(json("srvr")["server_stats"]["packets_received"].as_i64().expect("a number") < 50);
     assert_eq!(json("stmk?traceMask=7")["tracemask"], 7);
-    assert_eq!(server.ask("gtmk"), "7", "the word shows the same mask");
     let shed = request(port, "POST", "/commands/shed", &[], b"{\"percentage\": 100}");
     assert_eq!((shed.status, &shed.json()["connections_shed"]), (200, &Value::from(1)), "{}", shed.text());
+    // Only now: the connection of a four-letter word may still be registered after its answer, and would be shed too.
+    assert_eq!(server.ask("gtmk"), "7", "the word shows the same mask");
     crate::harness::pki::eventually("the client comes back and its session lives on", || {
         session.wait(session.client().exists("/e", false)).is_ok_and(|stat| stat.is_some())
     });

@@ -1,10 +1,13 @@
 //! The same on leader, follower and observer.
 
+use std::net::{Ipv4Addr, TcpStream};
+
 use oxkeeper::admin::Command;
 
 use crate::admin::commands::{compared, differences, liven_up};
 use crate::admin::http::{get, request};
 use crate::harness::group::{Group, Plan};
+use crate::harness::pki::eventually;
 use crate::need;
 use crate::support::{Kind, ports};
 
@@ -26,16 +29,24 @@ pub fn group(kind: Kind) -> Result<(Group, Vec<u16>), String> {
         admin.push(port);
     }
     group.wait_all()?;
+    // Java opens its admin port independently of its client port.
+    for port in &admin {
+        eventually("the admin port is open", || TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).is_ok());
+    }
     Ok((group, admin))
 }
 
-/// The admin ports by what their servers are.
+/// The admin ports of the follower, the leader and the observer, with their states, once each has its role.
 pub fn by_state(ports: &[u16]) -> Vec<(String, u16)> {
     let state = |port: &u16| {
         get(*port, "/commands/mntr").json()["server_state"].as_str().unwrap_or_default().to_owned()
     };
-    let mut all: Vec<(String, u16)> = ports.iter().map(|port| (state(port), *port)).collect();
-    all.sort();
+    let mut all: Vec<(String, u16)> = Vec::new();
+    eventually("a follower, a leader and an observer", || {
+        all = ports.iter().map(|port| (state(port), *port)).collect();
+        all.sort();
+        all.iter().map(|(state, _)| state).eq(["follower", "leader", "observer"])
+    });
     all
 }
 
@@ -51,9 +62,13 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
         .map(|(_, a)| liven_up(&a))
         .collect();
     let (of_java, of_ox) = (by_state(&java_ports), by_state(&ox_ports));
-    let states = |all: &[(String, u16)]| all.iter().map(|(state, _)| state.clone()).collect::<Vec<_>>();
-    assert_eq!(states(&of_java), ["follower", "leader", "observer"]);
-    assert_eq!(states(&of_java), states(&of_ox));
+    // A leader lists its observer some time after the observer has begun to serve.
+    for (_, leader) in [&of_java[1], &of_ox[1]] {
+        eventually("the leader lists its observer", || {
+            let answer = get(*leader, "/commands/obsr").json();
+            answer["synced_observers"] == 1 && answer["observers"][0].is_object()
+        });
+    }
     let mut found = Vec::new();
     for ((state, java), (_, ox)) in of_java.iter().zip(&of_ox) {
         // Sessions and watches are on one member of each; what lists show there is compared by another test.
@@ -83,14 +98,16 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
     let ready: Vec<u16> = of_ox.iter().map(|(_, port)| get(*port, "/leaderz").status).collect();
     assert_eq!(ready, [503, 200, 503]);
 
-    // Whichever member is asked, its console shows all of them.
-    for (_, port) in &of_ox {
-        let page = get(*port, "/").text();
-        let ensemble = page.split_once("Ensemble</h2>").map_or("", |(_, rest)| rest);
-        assert_eq!(ensemble.matches("3.9.5-oxkeeper").count(), 3, "{page}");
-        assert!(!page.contains("no answer"), "{page}");
+    // Whichever member is asked, its console shows all of them. A page waits only half a second for the others.
+    for (state, port) in &of_ox {
+        eventually(&format!("the {state} shows what each member answers"), || {
+            let page = get(*port, "/").text();
+            let ensemble = page.split_once("Ensemble</h2>").map_or("", |(_, rest)| rest);
+            ensemble.matches("3.9.5-oxkeeper").count() == 3
+                && ensemble.contains(">follower<")
+                && !page.contains("no answer")
+        });
     }
-    assert!(get(of_ox[2].1, "/").text().contains(">follower<"), "each member answers for itself");
 
     // No member's data can be replaced behind the others' backs.
     let restore = |who: &str| request(leader, "POST", "/commands/restore", &[("authorization", who)], b"x");

@@ -15,7 +15,7 @@ use crate::types::{ServerId, SessionId};
 
 const PATIENCE: Duration = Duration::from_millis(ACTION_PATIENCE_MS);
 const POLL: Duration = Duration::from_millis(5);
-const LATE: &str = "it did not end in time";
+const LATE: &str = "it has not finished in time, and may still take effect";
 
 /// A session as `cons` and `dump` print it.
 pub fn parse_session(text: &str) -> Option<SessionId> {
@@ -31,21 +31,40 @@ pub fn end_session(front: &Front, id: SessionId) -> Result<(), String> {
         return Err(format!("there is no session {id}"));
     }
     serving.core.push(CoreMessage::Input(Input::CloseSession(id)));
-    let begun = Instant::now();
-    while lives() {
-        if begun.elapsed() > PATIENCE {
-            return Err(LATE.to_owned());
-        }
-        std::thread::sleep(POLL);
+    wait_for(Instant::now() + PATIENCE, || (!lives()).then_some(()))
+}
+
+/// Hands this member's leadership over to `to`, or to the most advanced voter, and waits until another member leads.
+pub fn transfer(front: &Front, to: Option<ServerId>) -> Result<(), String> {
+    let status = front.ensemble_status().ok_or("this server is no member of an ensemble")?;
+    let core = front.core().ok_or("the server does not take part yet")?;
+    let deadline = Instant::now() + PATIENCE;
+    let epoch = status.role().epoch;
+    let outcome = status.outcome();
+    core.push(CoreMessage::Member(MemberInput::Transfer { to }));
+    outcome.recv_timeout(PATIENCE).unwrap_or_else(|_| Err(LATE.to_owned()))?;
+
+    // The outcome only says that this member is stepping down. An election follows, and the operator who asked may
+    // stop this member as soon as we answer.
+    let leader = wait_for(deadline, || {
+        let role = status.role();
+        let is_new = |leader: &ServerId| *leader != status.me || role.epoch > epoch;
+        role.leader.filter(|leader| is_new(leader) && status.serves())
+    })?;
+    if leader == status.me {
+        return Err("this member stepped down, but was elected again: repeat the command".to_owned());
     }
     Ok(())
 }
 
-/// Has this member hand its leadership over: to this one, or to the one that is furthest.
-pub fn transfer(front: &Front, to: Option<ServerId>) -> Result<(), String> {
-    let status = front.ensemble_status().ok_or("this server is no member of an ensemble")?;
-    let core = front.core().ok_or("the server does not take part yet")?;
-    let outcome = status.outcome();
-    core.push(CoreMessage::Member(MemberInput::Transfer { to }));
-    outcome.recv_timeout(PATIENCE).unwrap_or_else(|_| Err(LATE.to_owned()))
+fn wait_for<T>(deadline: Instant, poll: impl Fn() -> Option<T>) -> Result<T, String> {
+    loop {
+        if let Some(value) = poll() {
+            return Ok(value);
+        }
+        if Instant::now() > deadline {
+            return Err(LATE.to_owned());
+        }
+        std::thread::sleep(POLL);
+    }
 }
