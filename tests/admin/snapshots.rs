@@ -1,9 +1,10 @@
 //! Snapshot and restore over HTTP: Java's headers, and a standalone server that takes its data back.
 
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper::types::{Acl, CreateMode, Id, perms};
 use serde_json::Value;
 
+use crate::admin::console::digest;
 use crate::admin::http::{Answer, get, request, start, with_admin};
 use crate::need;
 use crate::support::{Kind, Server, Spec};
@@ -152,4 +153,29 @@ fn both_are_refused_without_rights_and_limited_and_switched_off() {
     let (_server, port) = start(Kind::Oxkeeper, off).expect("Oxkeeper");
     assert_eq!((snapshot(port).status, restore(port, b"x").status), (503, 503));
     assert_ne!(restore(port, b"x").json()["error"], Value::Null);
+}
+
+/// Gives `/` to the user `owner`, next to the entry `other`. Returns the statuses of his `snapshot` and `restore`.
+fn statuses_as_root_owner(server: &Server, port: u16, other: Acl) -> (u16, u16) {
+    let session = session(server);
+    let acl = [Acl { perms: perms::ALL, id: Id::new("digest", digest("owner:pw")) }, other];
+    session.wait(session.client().add_auth("digest", b"owner:pw")).expect("authenticated");
+    session.wait(session.client().set_acl("/", &acl, -1)).expect("set");
+    let as_owner = [("authorization", "digest owner:pw")];
+    let snapshot = request(port, "GET", "/commands/snapshot", &as_owner, &[]);
+    (snapshot.status, request(port, "POST", "/commands/restore", &as_owner, &snapshot.body).status)
+}
+
+#[test]
+fn the_root_acl_grants_snapshots_only_when_it_is_closed_and_no_role_is_configured() {
+    let (server, port) = start(Kind::Oxkeeper, spec()).expect("Oxkeeper");
+    assert_eq!(statuses_as_root_owner(&server, port, Acl::open()), (403, 403));
+    assert_eq!(statuses_as_root_owner(&server, port, Acl::read_only()), (200, 200));
+
+    let configured = spec().cfg(&format!("admin.auth.restore.1=digest:{}", digest("backup:pw")));
+    let (server, port) = start(Kind::Oxkeeper, configured).expect("Oxkeeper");
+    assert_eq!(statuses_as_root_owner(&server, port, Acl::open()), (403, 403));
+    assert_eq!(statuses_as_root_owner(&server, port, Acl::read_only()), (403, 403));
+    let as_backup = [("authorization", "digest backup:pw")];
+    assert_eq!(request(port, "GET", "/commands/snapshot", &as_backup, &[]).status, 200);
 }

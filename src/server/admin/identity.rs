@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use crate::auth::reason::Reason;
 use crate::auth::rules::AdminRole;
 use crate::auth::sasl::Refusal;
-use crate::auth::{AuthOutcome, Providers, all_of, x509_identities};
+use crate::auth::{AuthOutcome, Caller, Providers, all_of, x509_identities};
 use crate::config::settings::AdminAuth;
 use crate::kerberos::spnego::Spnego;
 use crate::net::http::{HttpRequest, header};
@@ -171,20 +171,36 @@ impl Authenticator {
         }
     }
 
-    /// Does the ACL of `/` name him with every right? An ACL that is open to everybody names nobody: it must
-    /// not hand the whole database to whoever makes up a password.
+    /// Whether the ACL of `/` lets this user take and restore snapshots, as it does in ZooKeeper.
+    ///
+    /// `/` is open on a new server, and the first client that sets its ACL looks just like an operator who does. So the
+    /// ACL only counts while `admin.auth.restore` names nobody.
     pub fn rules_root(&self, known: &Known, shared: &Shared) -> bool {
-        let list: Vec<Acl> = {
-            let store = shared.store();
-            let Some(root) = store.tree.get("/") else { return false };
-            root.acl()
-                .iter()
-                .filter(|entry| entry.id.scheme != "world" && entry.id.scheme != "ip")
-                .cloned()
-                .collect()
-        };
-        let caller = crate::auth::Caller { providers: &self.providers, identities: &known.ids };
-        !list.is_empty() && !self.providers.skip_acl && all_of(&list, perms::ALL, caller)
+        if !self.auth.restorers.is_empty() {
+            return false;
+        }
+        let acl = shared.store().tree.get("/").map(|root| root.acl().to_vec());
+        acl.is_some_and(|acl| self.is_owner(known, &acl))
+    }
+
+    /// Whether `acl` gives the user every permission by name, and only named users can change it.
+    fn is_owner(&self, known: &Known, acl: &[Acl]) -> bool {
+        let (anonymous, named): (Vec<Acl>, Vec<Acl>) =
+            acl.iter().cloned().partition(|entry| self.names_nobody(&entry.id));
+        let anybody_can_change_it = self.providers.skip_acl
+            || acl.is_empty()
+            || anonymous.iter().any(|entry| entry.perms & perms::ADMIN != 0);
+        let caller = Caller { providers: &self.providers, identities: &known.ids };
+        !anybody_can_change_it && !named.is_empty() && all_of(&named, perms::ALL, caller)
+    }
+
+    /// Whether an ACL entry with this id matches clients regardless of who they are.
+    fn names_nobody(&self, id: &Id) -> bool {
+        match id.scheme.as_str() {
+            "world" | "ip" => true,
+            "sasl" => self.providers.any_sasl_user.as_deref() == Some(&id.id),
+            _ => false,
+        }
     }
 
     /// The schemes, for the tree browser.
@@ -261,6 +277,33 @@ mod tests {
             .expect("taken")
             .expect("somebody");
         assert_eq!(known.role, None);
+    }
+
+    #[test]
+    fn an_acl_that_anybody_can_change_has_no_owner() {
+        let mut authenticator = authenticator();
+        authenticator.providers.any_sasl_user = Some("anyone".to_owned());
+        let known = authenticator.identify(&asked("127.0.0.1", Some("digest eve:pw")));
+        let known = known.expect("taken").expect("somebody");
+        let entry = |scheme: &str, id: &str, perms| Acl { perms, id: Id::new(scheme, id) };
+        let own = entry("digest", &generate_digest(DigestAlgorithm::Sha1, "eve:pw"), perms::ALL);
+        let all_but_admin = perms::ALL & !perms::ADMIN;
+        for (other, is_owner) in [
+            (Acl::read_only(), true),
+            (entry("world", "anyone", all_but_admin), true),
+            (entry("sasl", "ops", perms::ALL), true),
+            (Acl::open(), false),
+            (entry("world", "anyone", perms::ADMIN), false),
+            (entry("ip", "0.0.0.0/0", perms::ADMIN), false),
+            (entry("ip", "10.0.0.1", perms::ALL), false),
+            (entry("sasl", "anyone", perms::ADMIN), false),
+        ] {
+            assert_eq!(authenticator.is_owner(&known, &[own.clone(), other.clone()]), is_owner, "{other:?}");
+        }
+        assert!(!authenticator.is_owner(&known, &[]));
+        assert!(!authenticator.is_owner(&known, &[Acl::read_only()]));
+        authenticator.providers.skip_acl = true;
+        assert!(!authenticator.is_owner(&known, &[own]));
     }
 
     #[test]
