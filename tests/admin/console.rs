@@ -31,7 +31,7 @@ impl Browser {
         has("chromium").map(|()| Browser(Dir::new("chromium")))
     }
 
-    fn run(&self, args: &[&str]) -> String {
+    pub fn run(&self, args: &[&str]) -> String {
         let mut command = Command::new("chromium");
         command.args([
             "--headless",

@@ -8,6 +8,7 @@ mod actions;
 mod bad;
 mod commands;
 mod console;
+mod cross_site;
 pub mod http;
 mod identity;
 mod members;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `site` | who may ask what, and where it is answered |
 //! | [`identity`] | who asks, and what he may do |
+//! | `initiator` | whether a script, a page of this server or another site caused a request |
 //! | [`source`] | what commands are told |
 //! | [`snapshots`] | snapshot and restore |
 //! | `shed` | shed_connections |
@@ -21,6 +22,7 @@
 
 mod actions;
 pub mod identity;
+mod initiator;
 mod members;
 pub mod pages;
 mod probes;

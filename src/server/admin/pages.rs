@@ -157,7 +157,7 @@ fn frame<'a>(title: &'a str, at: &'a str, source: &LiveSource<'_>, looker: &'a L
 }
 
 /// What browsers are told about every page.
-fn guarded(reply: Reply) -> Reply {
+pub fn guarded(reply: Reply) -> Reply {
     reply
         .with(header::CONTENT_SECURITY_POLICY, console::POLICY)
         .with(header::X_FRAME_OPTIONS, "DENY")

@@ -17,6 +17,7 @@ use tracing::{info, warn};
 
 use super::actions::parse_session;
 use super::identity::{Authenticator, Known};
+use super::initiator::Initiator;
 use super::pages::{self, Page};
 use super::snapshots::Snapshots;
 use super::source::{LiveSource, Told};
@@ -138,8 +139,9 @@ impl AdminSite {
             Place::Command(name) => Command::parse(name),
             _ => None,
         };
-        if needed > AdminRole::Read && is_foreign(asked) {
-            let why = "a page of another site asks: open this server's own";
+        if needed > AdminRole::Read
+            && let Some(why) = forgery_refusal(asked, place)
+        {
             self.denied(asked, known, place, why);
             return Err(Box::new(refuse(StatusCode::FORBIDDEN, place, why)));
         }
@@ -210,7 +212,7 @@ impl AdminSite {
         let looker =
             pages::Looker { known, providers: self.authenticator.providers(), commands: &self.commands };
         match place {
-            Place::List => Reply::html(StatusCode::OK, self.links()),
+            Place::List => pages::guarded(Reply::html(StatusCode::OK, self.links())),
             Place::Page(page) => pages::page(*page, &asked, &source, &self.front, &looker),
             Place::EndSession | Place::Transfer => self.action(&asked, place, &source, &looker),
             Place::Command(name) => match Command::parse(name) {
@@ -341,19 +343,19 @@ fn refuse(status: StatusCode, place: &Place<'_>, why: &str) -> Reply {
     }
 }
 
-/// Is this request made by a page of another site, in a browser?
-fn is_foreign(asked: &HttpRequest) -> bool {
-    let site = asked.headers.get("sec-fetch-site").map(|site| site.as_bytes());
-    if site.is_some_and(|site| site != b"same-origin" && site != b"none") {
-        return true;
+/// The reason to refuse a privileged request that another site may have caused.
+fn forgery_refusal(asked: &HttpRequest, place: &Place<'_>) -> Option<&'static str> {
+    // GET of a console action only shows the question, so an operator may type its URL.
+    let only_asks = matches!(place, Place::EndSession | Place::Transfer) && asked.method != Method::POST;
+    match Initiator::of(asked) {
+        Initiator::Program | Initiator::OwnPage => None,
+        Initiator::UnknownPage if only_asks => None,
+        Initiator::UnknownPage => Some(
+            "a browser may change something only from this server's own pages: use their links, or in a script send \
+             the header X-Requested-With: script",
+        ),
+        Initiator::OtherSite => Some("a page of another site asks: open this server's own"),
     }
-    let host = asked.header(header::HOST);
-    // Browsers leave the first out on plain HTTP; these two name where the page came from.
-    [header::ORIGIN, header::REFERER].into_iter().filter_map(|name| asked.headers.get(name)).any(|from| {
-        let from = from.to_str().ok().and_then(|from| from.split_once("://"));
-        let from = from.map(|(_, rest)| rest.split('/').next().unwrap_or(rest));
-        from.is_none() || from != host
-    })
 }
 
 /// Does `Host` name this machine: an address, `localhost`, or what was configured?

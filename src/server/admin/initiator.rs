@@ -1,0 +1,161 @@
+//! Tells requests of scripts and of this server's own pages from those that another site can make a browser send.
+//!
+//! A browser adds Kerberos tickets, client certificates and remembered passwords to any request, and on loopback no
+//! login may be needed at all. So authentication does not show that the user meant a request. Nor does the absence of
+//! `Sec-Fetch-Site`, `Origin` and `Referer`: browsers omit the first on plain HTTP and the second on GET, and a page
+//! can switch the third off. A browser's request is therefore trusted only with evidence that another site cannot
+//! produce. That holds as long as this server never approves a CORS preflight, redirects, or lets its pages be framed.
+
+use crate::net::http::{HttpRequest, header};
+
+/// What caused a request to be sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Initiator {
+    /// A program other than a browser.
+    Program,
+    /// A link or form on one of this server's pages.
+    OwnPage,
+    /// A page of another site.
+    OtherSite,
+    /// A browser that does not say. This includes a typed URL, because another site can redirect it here.
+    UnknownPage,
+}
+
+impl Initiator {
+    pub fn of(request: &HttpRequest) -> Initiator {
+        let mut is_own_page = false;
+        for site in request.headers.get_all("sec-fetch-site") {
+            match site.as_bytes() {
+                b"same-origin" => is_own_page = true,
+                b"none" => return Initiator::UnknownPage,
+                _ => return Initiator::OtherSite,
+            }
+        }
+        for url in [header::ORIGIN, header::REFERER].iter().flat_map(|name| request.headers.get_all(name)) {
+            if !url.to_str().is_ok_and(|url| is_own_url(url, request)) {
+                return Initiator::OtherSite;
+            }
+            is_own_page = true;
+        }
+        if is_own_page {
+            Initiator::OwnPage
+        } else if needs_preflight(request) || !may_be_browser(request) {
+            Initiator::Program
+        } else {
+            Initiator::UnknownPage
+        }
+    }
+}
+
+fn is_own_url(url: &str, request: &HttpRequest) -> bool {
+    let Some((scheme, rest)) = url.split_once("://") else { return false };
+    // A plain request may come from an HTTPS page, through a proxy that terminates TLS.
+    let is_own_scheme = scheme == "https" || (scheme == "http" && !request.secure);
+    is_own_scheme && rest.split('/').next() == request.header(header::HOST)
+}
+
+/// Whether the request has a header that a browser neither adds by itself nor lets another site set.
+fn needs_preflight(request: &HttpRequest) -> bool {
+    let scheme = request.header(header::AUTHORIZATION).and_then(|value| value.split(' ').next());
+    request.headers.contains_key("x-requested-with") && !is_web_view(request)
+        || matches!(scheme, Some("digest" | "x509"))
+}
+
+/// Browsers embedded in Android apps add `X-Requested-With` by themselves, with the app's dotted package name.
+fn is_web_view(request: &HttpRequest) -> bool {
+    request.headers.get_all("x-requested-with").iter().any(|value| value.as_bytes().contains(&b'.'))
+}
+
+/// Another site cannot change or remove `User-Agent` without a preflight. A user can, so the headers that browsers
+/// send with every request count as well.
+fn may_be_browser(request: &HttpRequest) -> bool {
+    // Node.js sends `*`.
+    let has_language = request.headers.get_all(header::ACCEPT_LANGUAGE).iter().any(|value| value != "*");
+    match request.header(header::USER_AGENT).filter(|agent| !agent.is_empty()) {
+        Some(agent) => has_language || agent.contains("Mozilla") || agent.contains("Opera"),
+        None => [header::USER_AGENT, header::ACCEPT, header::ACCEPT_LANGUAGE]
+            .iter()
+            .any(|name| request.headers.contains_key(name)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::net::http::{Body, HeaderMap, HeaderValue, Method};
+
+    type Header = (&'static str, &'static str);
+
+    const FIREFOX: Header = ("user-agent", "Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/128.0");
+
+    fn initiator(secure: bool, lines: &[Header]) -> Initiator {
+        let mut headers = HeaderMap::new();
+        for (name, value) in [("host", "zk1:8080")].iter().chain(lines) {
+            headers.append(*name, HeaderValue::from_static(value));
+        }
+        Initiator::of(&HttpRequest {
+            method: Method::GET,
+            path: "/commands/stat_reset".to_owned(),
+            query: Vec::new(),
+            headers,
+            body: Body::default(),
+            peer: ([127, 0, 0, 1], 1).into(),
+            secure,
+            certificate: None,
+        })
+    }
+
+    #[test]
+    fn a_browser_is_not_trusted_whichever_headers_it_omits() {
+        let sent = [
+            FIREFOX,
+            ("accept-language", "en-US,en;q=0.5"),
+            ("sec-fetch-site", "cross-site"),
+            ("origin", "http://other.example"),
+            ("referer", "http://other.example/page"),
+            ("authorization", "Negotiate YII="),
+            ("x-requested-with", "com.example.app"),
+        ];
+        for kept in 0..1 << sent.len() {
+            // The Fetch standard makes a browser send `Accept` with every request.
+            let mut headers = vec![("accept", "*/*")];
+            headers.extend((0..sent.len()).filter(|n| kept >> n & 1 == 1).map(|n| sent[n]));
+            let found = initiator(false, &headers);
+            assert!(matches!(found, Initiator::OtherSite | Initiator::UnknownPage), "{headers:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_same_origin_is_an_own_page() {
+        for (header, expected) in [
+            (("sec-fetch-site", "same-origin"), Initiator::OwnPage),
+            (("origin", "https://zk1:8080"), Initiator::OwnPage),
+            (("referer", "https://zk1:8080/commands/"), Initiator::OwnPage),
+            (("sec-fetch-site", "none"), Initiator::UnknownPage),
+            (("authorization", "Basic YTpi"), Initiator::UnknownPage),
+            (("sec-fetch-site", "same-site"), Initiator::OtherSite),
+            (("origin", "null"), Initiator::OtherSite),
+            (("origin", "http://zk1:8080"), Initiator::OtherSite),
+            (("origin", "https://zk1:8081"), Initiator::OtherSite),
+            (("referer", "https://other.example/https://zk1:8080/"), Initiator::OtherSite),
+        ] {
+            assert_eq!(initiator(true, &[FIREFOX, header]), expected, "{header:?}");
+        }
+    }
+
+    #[test]
+    fn scripts_are_recognized() {
+        let any = ("accept", "*/*");
+        let powershell = ("user-agent", "Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4");
+        for headers in [
+            &[][..],
+            &[("user-agent", "curl/8.5.0"), any],
+            &[("user-agent", "Java/17"), ("accept", "text/html, image/gif, */*; q=.2")],
+            &[("user-agent", "node"), any, ("accept-language", "*"), ("sec-fetch-mode", "cors")],
+            &[powershell, ("x-requested-with", "script")],
+            &[powershell, ("authorization", "digest ops:pw")],
+        ] {
+            assert_eq!(initiator(false, headers), Initiator::Program, "{headers:?}");
+        }
+    }
+}
