@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::finding::{Findings, clip};
+use super::identity::{ConfiguredId, without_hash};
 use super::parsed_values::ParsedValues;
 use super::rules::at;
 use crate::limits::FAIR_SHARE_LIMITS;
@@ -33,12 +34,7 @@ pub struct Limit {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
     /// All clients with this identity together, written as in an ACL.
-    Who {
-        /// `sasl`, `x509`, `digest` or `ip`.
-        scheme: String,
-        /// Its name, address or network.
-        id: String,
-    },
+    Who(ConfiguredId),
     /// Each identity of a scheme by itself.
     Each(String),
     /// A znode and all below it, whoever asks.
@@ -172,7 +168,7 @@ fn limit<'a>(name: &str, keys: &[(&'a str, &'a str)]) -> Result<Limit, (&'a str,
         }
         let number = text.parse().ok().filter(|number| *number > 0);
         let wrong =
-            || (*what, format!("\"{}\" is no number from 1", clip(text)), "write a number such as 100");
+            || (*what, format!("\"{}\" is no number from 1", quoted(text)), "write a number such as 100");
         *figure = Some(number.ok_or_else(wrong)?);
     }
     if figures == Figures::default() {
@@ -184,7 +180,7 @@ fn limit<'a>(name: &str, keys: &[(&'a str, &'a str)]) -> Result<Limit, (&'a str,
 fn who(text: &str) -> Result<Subject, (String, &'static str)> {
     let wrong = |what: &str| {
         (
-            format!("\"{}\" {what}", clip(text)),
+            format!("\"{}\" {what}", quoted(text)),
             "write it as in an ACL: sasl:batch, ip:10.0.0.0/8; * is everybody by himself",
         )
     };
@@ -195,8 +191,13 @@ fn who(text: &str) -> Result<Subject, (String, &'static str)> {
         Some((_, "")) | None => Err(wrong("names nobody")),
         Some((scheme, "*")) => Ok(Subject::Each(scheme.to_owned())),
         Some(("ip", network)) if !is_network(network) => Err(wrong("is neither an address nor a network")),
-        Some((scheme, id)) => Ok(Subject::Who { scheme: scheme.to_owned(), id: id.to_owned() }),
+        Some((scheme, id)) => Ok(Subject::Who(ConfiguredId::new(scheme, id))),
     }
+}
+
+/// A wrong value, for the message about it.
+fn quoted(text: &str) -> String {
+    clip(&without_hash(text))
 }
 
 fn is_network(text: &str) -> bool {
@@ -212,7 +213,9 @@ fn path(text: &str) -> Result<Subject, (String, &'static str)> {
     let parts = text.strip_prefix('/').map(|rest| rest.split('/').all(|part| !part.is_empty()));
     match parts {
         Some(whole) if whole || text == "/" => Ok(Subject::Path(text.to_owned())),
-        _ => Err((format!("\"{}\" is no path of a znode", clip(text)), "write it from the root on: /hbase")),
+        _ => {
+            Err((format!("\"{}\" is no path of a znode", quoted(text)), "write it from the root on: /hbase"))
+        }
     }
 }
 
@@ -244,7 +247,7 @@ mod tests {
         ]);
         assert_eq!(faults, Vec::<String>::new());
         let subjects: Vec<_> = limits.iter().map(|l| (l.name.as_str(), l.subject.clone())).collect();
-        let batch = Subject::Who { scheme: "sasl".into(), id: "batch@EXAMPLE.COM".into() };
+        let batch = Subject::Who(ConfiguredId::new("sasl", "batch@EXAMPLE.COM"));
         let hbase = Subject::Path("/hbase".into());
         assert_eq!(subjects, [("batch", batch), ("every.one", Subject::Each("ip".into())), ("hbase", hbase)]);
         let figures = Figures { writes: Some(100), bytes: Some(1_000_000), ..Figures::default() };

@@ -193,8 +193,7 @@ impl Loader<'_> {
             } else {
                 key.property.to_owned()
             };
-            let shown = if key.kind == Kind::Secret { "***" } else { &raw.text };
-            self.written.insert(property, shown.to_owned());
+            self.written.insert(property, key.shown(&raw.text).into_owned());
         }
         let default = default_of(key).unwrap_or(Value::Text(String::new()));
         let verdict = Verdict::of(key.status, value.as_ref().is_none_or(|value| *value == default));
@@ -208,7 +207,7 @@ impl Loader<'_> {
             None => key.default.strip_prefix("= ").unwrap_or(key.default).to_owned(),
         };
         if key.kind != Kind::Secret && !used.eq_ignore_ascii_case(&raw.text) {
-            line.used = Some(clip(&used));
+            line.used = Some(clip(&key.shown(&used)));
         }
         self.out.keys.push(line);
         if let Some(value) = value {

@@ -12,6 +12,7 @@ pub mod dynamic;
 pub mod fair_share;
 pub mod finding;
 pub mod flags;
+mod identity;
 mod interval;
 pub mod jaas;
 mod java_values;
@@ -35,6 +36,7 @@ mod value_lints;
 pub mod values;
 
 pub use finding::{EXIT_BAD_CONFIG, Finding, Findings, Place, Severity};
+pub use identity::ConfiguredId;
 pub use load::{Loaded, load};
 pub use secret::Secret;
 pub use settings::Settings;

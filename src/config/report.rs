@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::finding::{Place, clip};
 use super::keys::{Key, Kind, Status};
+use super::secret::Secret;
 
 /// What became of one setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -50,6 +51,9 @@ pub struct KeyReport {
     pub key: String,
     /// Its value, `***` if it may be a secret.
     pub value: String,
+    /// The whole value, to notice a change that `value` hides.
+    #[serde(skip)]
+    written: Secret,
     /// The value in force, where it is another than the text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub used: Option<String>,
@@ -75,7 +79,8 @@ impl KeyReport {
         let is_secret = !text.is_empty() && (known || (!shown && sounds_secret(name)));
         KeyReport {
             key: clip(name),
-            value: if shown { clip(text) } else { "***".to_owned() },
+            value: key.map_or_else(|| "***".to_owned(), |key| clip(&key.shown(text))),
+            written: Secret::new(text),
             used: None,
             source: place.source.clone(),
             line: place.line,
@@ -93,12 +98,11 @@ fn sounds_secret(name: &str) -> bool {
         .any(|w| name.contains(w))
 }
 
-/// Keys that stand with other values in `now` than in `before`, or in one of them alone, each once. Secrets are not
-/// compared: their values are not kept.
+/// Keys that stand with other values in `now` than in `before`, or in one of them alone, each once.
 pub fn differences(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
-    let settled = |reports: &[KeyReport]| -> BTreeMap<String, String> {
+    let settled = |reports: &[KeyReport]| -> BTreeMap<String, Secret> {
         let counts = |r: &&KeyReport| !matches!(r.verdict, Verdict::Overridden { .. });
-        reports.iter().filter(counts).map(|r| (r.key.clone(), r.value.clone())).collect()
+        reports.iter().filter(counts).map(|r| (r.key.clone(), r.written.clone())).collect()
     };
     let (before, now) = (settled(before), settled(now));
     let keys: BTreeSet<&String> = before.keys().chain(now.keys()).collect();

@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * `Debug` and `Display` of a [`Secret`] print `***`, whatever it holds.
+//! * A [`Secret`] implements neither `Display` nor `Serialize`, and its `Debug` prints `***`.
 //! * The text leaves only through [`Secret::reveal`], which is easy to search for.
 //! * Clones share the one text in memory, which is overwritten with zeros when the last of
 //!   them goes.
@@ -13,7 +13,11 @@ use std::sync::Arc;
 
 use zeroize::Zeroizing;
 
-/// A password, digest or pass phrase out of the configuration.
+/// A password, digest or pass phrase out of the configuration. Printing one does not compile:
+///
+/// ```compile_fail,E0277
+/// println!("{}", oxkeeper::config::Secret::new("hunter2"));
+/// ```
 #[derive(Clone, Default)]
 pub struct Secret(Arc<Zeroizing<String>>);
 
@@ -55,12 +59,6 @@ impl fmt::Debug for Secret {
     }
 }
 
-impl fmt::Display for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("***")
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,7 +66,7 @@ mod tests {
     #[test]
     fn a_secret_is_never_printed() {
         let secret = Secret::new("hunter2");
-        assert_eq!(format!("{secret} {secret:?} {:?}", Some(&secret)), "*** *** Some(***)");
+        assert_eq!(format!("{secret:?} {:?}", Some(&secret)), "*** Some(***)");
         assert_eq!(secret.reveal(), "hunter2");
         assert!(!secret.is_empty() && Secret::default().is_empty());
     }

@@ -5,6 +5,8 @@
 //! * An ACL list keeps its order: lists that differ in order are different lists
 //!   (the ACL table and Java's ACL cache compare so).
 
+use std::fmt;
+
 /// Permission bits.
 pub mod perms {
     /// Read data and list children.
@@ -22,7 +24,9 @@ pub mod perms {
 }
 
 /// An identity: a scheme and its own spelling of who that is.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+///
+/// The id of the scheme `digest` contains a password hash. `Display` and `Debug` leave it out.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Id {
     /// `world`, `auth`, `digest`, `ip`, `sasl`, `x509`, `super`, …
     pub scheme: String,
@@ -34,6 +38,28 @@ impl Id {
     /// Builds an identity.
     pub fn new(scheme: impl Into<String>, id: impl Into<String>) -> Id {
         Id { scheme: scheme.into(), id: id.into() }
+    }
+
+    /// The part of the id that may be shown: for `digest` the user's name, otherwise all of it.
+    pub fn name(&self) -> &str {
+        match self.id.split_once(':') {
+            Some((user, _hash)) if self.scheme == "digest" => user,
+            _ => &self.id,
+        }
+    }
+}
+
+impl fmt::Display for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.scheme, self.name())
+    }
+}
+
+impl fmt::Debug for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hash = if self.name().len() < self.id.len() { ":***" } else { "" };
+        let id = format!("{}{hash}", self.name());
+        f.debug_struct("Id").field("scheme", &self.scheme).field("id", &id).finish()
     }
 }
 
@@ -55,5 +81,17 @@ impl Acl {
     /// `world:anyone` with READ only.
     pub fn read_only() -> Acl {
         Acl { perms: perms::READ, id: Id::new("world", "anyone") }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_is_printed_without_its_hash() {
+        let id = Id::new("digest", "bob:c2VjcmV0");
+        assert_eq!(format!("{id} {id:?}"), r#"digest:bob Id { scheme: "digest", id: "bob:***" }"#);
+        assert_eq!(Id::new("ip", "::1").to_string(), "ip:::1");
     }
 }

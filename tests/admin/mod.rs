@@ -12,5 +12,6 @@ mod cross_site;
 pub mod http;
 mod identity;
 mod members;
+mod secrets;
 mod snapshots;
 mod usage;

@@ -20,6 +20,7 @@ mod throttle;
 mod tls;
 mod vocabulary;
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -61,6 +62,17 @@ impl Key {
             "weight." => "weight",
             other => other,
         })
+    }
+
+    /// A value of this key as it may be printed: `***` replaces a secret, and the hash in an identity.
+    pub fn shown<'a>(&self, value: &'a str) -> Cow<'a, str> {
+        let holds_identity =
+            self.family().is_some_and(|family| family == "limit." || family.starts_with("admin.auth."));
+        match self.kind {
+            Kind::Secret => "***".into(),
+            _ if holds_identity => super::identity::without_hash(value),
+            _ => value.into(),
+        }
     }
 
     /// Whether this is a variable of the environment.

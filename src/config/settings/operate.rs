@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use super::super::identity::ConfiguredId;
 use super::super::parsed_values::ParsedValues;
 use super::super::secret::Secret;
 use super::super::values::is_host;
@@ -113,19 +114,19 @@ pub struct AdminAuth {
     /// `admin.auth.digest`: users and passwords are taken.
     pub digest: bool,
     /// `admin.auth.read.<n>`: `scheme:id`.
-    pub readers: Vec<String>,
+    pub readers: Vec<ConfiguredId>,
     /// `admin.auth.operate.<n>`: `scheme:id`.
-    pub operators: Vec<String>,
+    pub operators: Vec<ConfiguredId>,
     /// `admin.auth.restore.<n>`: `scheme:id`.
-    pub restorers: Vec<String>,
+    pub restorers: Vec<ConfiguredId>,
 }
 
 impl AdminAuth {
     pub(super) fn read(given: &ParsedValues) -> Self {
         let switches = ["kerberos", "kerberos.keytab", "kerberos.principal", "x509", "digest"]
             .map(|k| format!("admin.auth.{k}"));
-        let named = |role: &str| -> Vec<String> {
-            given.family(&format!("admin.auth.{role}.")).map(|(_, id)| id.to_owned()).collect()
+        let named = |role: &str| -> Vec<ConfiguredId> {
+            given.family(&format!("admin.auth.{role}.")).map(|(_, id)| ConfiguredId::parse(id)).collect()
         };
         let (readers, operators, restorers) = (named("read"), named("operate"), named("restore"));
         let nobody = readers.is_empty() && operators.is_empty() && restorers.is_empty();

@@ -14,6 +14,7 @@ use crate::auth::reason::Reason;
 use crate::auth::rules::AdminRole;
 use crate::auth::sasl::Refusal;
 use crate::auth::{AuthOutcome, Caller, Providers, all_of, x509_identities};
+use crate::config::ConfiguredId;
 use crate::config::settings::AdminAuth;
 use crate::kerberos::spnego::Spnego;
 use crate::net::http::{HttpRequest, header};
@@ -153,14 +154,12 @@ impl Authenticator {
     /// The highest role that one of these gives.
     fn role<'a>(&self, ids: impl Iterator<Item = &'a Id> + Clone) -> Option<AdminRole> {
         // A password proves a name that whoever makes it up has made up: everybody has one.
-        let is_meant = |wanted: &str, id: &Id| wanted == id.id || (wanted == "*" && id.scheme != "digest");
-        let named = |entries: &[String]| {
-            ids.clone().any(|id| {
-                entries
-                    .iter()
-                    .filter_map(|entry| entry.split_once(':'))
-                    .any(|(scheme, wanted)| scheme == id.scheme && is_meant(wanted, id))
-            })
+        let is_meant = |wanted: &ConfiguredId, id: &Id| {
+            let is_wildcard = wanted.id().is(b"*") && id.scheme != "digest";
+            wanted.scheme() == id.scheme && (is_wildcard || wanted.id().is(id.id.as_bytes()))
+        };
+        let named = |entries: &[ConfiguredId]| {
+            ids.clone().any(|id| entries.iter().any(|wanted| is_meant(wanted, id)))
         };
         let is_super = ids.clone().any(|id| id.scheme == "super");
         match () {
@@ -245,10 +244,10 @@ mod tests {
         };
         let auth = AdminAuth {
             readers: vec![
-                format!("digest:{}", generate_digest(DigestAlgorithm::Sha1, "bob:b")),
-                "x509:*".to_owned(),
+                ConfiguredId::new("digest", &generate_digest(DigestAlgorithm::Sha1, "bob:b")),
+                ConfiguredId::parse("x509:*"),
             ],
-            operators: vec!["x509:CN=ops".to_owned()],
+            operators: vec![ConfiguredId::parse("x509:CN=ops")],
             ..AdminAuth::default()
         };
         Authenticator::new(&auth, &providers, None, Some("CN=root".to_owned()))
@@ -270,7 +269,7 @@ mod tests {
 
     #[test]
     fn a_password_that_anybody_makes_up_is_nobodys() {
-        let auth = AdminAuth { operators: vec!["digest:*".to_owned()], ..AdminAuth::default() };
+        let auth = AdminAuth { operators: vec![ConfiguredId::parse("digest:*")], ..AdminAuth::default() };
         let providers = Providers { digest: Some(DigestAlgorithm::Sha1), ..Providers::default() };
         let known = Authenticator::new(&auth, &providers, None, None)
             .identify(&asked("127.0.0.1", Some("digest anybody:x")))

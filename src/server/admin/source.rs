@@ -13,7 +13,7 @@ use crate::admin::{
     SessionsStatus, Source, UsageFacts, VisitItem, VisitRow, WatchSummary,
 };
 use crate::config::Settings;
-use crate::config::keys::{self, Kind};
+use crate::config::keys;
 use crate::config::properties::{Entry, parse_properties};
 use crate::config::quorum::Ensemble;
 use crate::limits::CONFIG_MAX_BYTES;
@@ -73,10 +73,12 @@ fn without_secret(line: &str) -> String {
         return trimmed.chars().take(1).collect();
     }
     let entry = parse_properties(line.as_bytes()).ok().and_then(|mut entries| entries.pop());
-    let Some(Entry { key, .. }) = entry else { return HIDDEN.to_owned() };
+    let Some(Entry { key, value, .. }) = entry else { return HIDDEN.to_owned() };
     match keys::by_name(&key).or_else(|| keys::by_property(&key)) {
-        Some(row) if row.kind != Kind::Secret => line.to_owned(),
-        Some(_) => format!("{key}={HIDDEN}"),
+        Some(row) => match row.shown(&value) {
+            shown if shown == value => line.to_owned(),
+            shown => format!("{key}={shown}"),
+        },
         // Without a sign behind it the word may be no key, but a piece of a secret.
         None if line.split_once(['=', ':']).is_some_and(|(name, _)| name.trim() == key) => {
             format!("{key}={HIDDEN}")
@@ -267,6 +269,12 @@ mod tests {
         assert_eq!(without_secret("my.own.key: geheim"), "my.own.key=***");
         assert_eq!(without_secret("# ssl.keyStore.password=geheim"), "#");
         assert_eq!(without_secret("geheim"), "***");
+        assert_eq!(
+            without_secret("admin.auth.read.1=digest\\:bob:geheim"),
+            "admin.auth.read.1=digest:bob:***"
+        );
+        assert_eq!(without_secret("limit.job.who = digest:job:geheim"), "limit.job.who=digest:job:***");
+        assert_eq!(without_secret("limit.job.who = sasl:job"), "limit.job.who = sasl:job");
         assert_eq!(without_secret(""), "");
         // A blank ends a key, too.
         assert_eq!(without_secret("ssl.keyStore.password ge=heim"), "ssl.keyStore.password=***");

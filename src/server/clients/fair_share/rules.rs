@@ -15,6 +15,7 @@ use super::meter::{Meter, Rule};
 use crate::auth::{Identities, Providers, is_super};
 use crate::config::fair_share::{Limit, Subject};
 use crate::os::clock;
+use crate::types::Id;
 use crate::types::path::is_at_or_below;
 
 /// Subjects for which a table is looked through for those that are gone.
@@ -33,13 +34,13 @@ pub struct Rules {
 
 #[derive(Debug, Default)]
 struct Table {
-    meters: HashMap<(usize, String), Arc<Meter>>,
+    meters: HashMap<(usize, Id), Arc<Meter>>,
     look_at: usize,
 }
 
 impl Table {
-    fn meter(&mut self, at: usize, rule: &Arc<Rule>, scheme: &str, id: &str) -> Arc<Meter> {
-        if let Some(meter) = self.meters.get(&(at, id.to_owned())) {
+    fn meter(&mut self, at: usize, rule: &Arc<Rule>, held: &Id) -> Arc<Meter> {
+        if let Some(meter) = self.meters.get(&(at, held.clone())) {
             return Arc::clone(meter);
         }
         if self.meters.len() >= self.look_at.max(LOOKED_THROUGH_FROM) {
@@ -47,8 +48,8 @@ impl Table {
             self.meters.retain(|_, meter| Arc::strong_count(meter) > 1 || !meter.is_rested(now));
             self.look_at = self.meters.len() * 2;
         }
-        let meter = Meter::new(rule, format!("{scheme}:{id}"));
-        self.meters.insert((at, id.to_owned()), Arc::clone(&meter));
+        let meter = Meter::new(rule, held.to_string());
+        self.meters.insert((at, held.clone()), Arc::clone(&meter));
         meter
     }
 }
@@ -58,7 +59,7 @@ impl Rules {
     pub fn new(limits: &[Limit]) -> Rules {
         let all: Vec<Arc<Rule>> = limits.iter().cloned().map(Rule::new).collect();
         let one = all.iter().map(|rule| match &rule.limit.subject {
-            Subject::Who { scheme, id } => Some(Meter::new(rule, format!("{scheme}:{id}"))),
+            Subject::Who(who) => Some(Meter::new(rule, who.to_string())),
             Subject::Path(path) => Some(Meter::new(rule, path.clone())),
             Subject::Each(_) => None,
         });
@@ -73,16 +74,16 @@ impl Rules {
         let mut meters = Vec::new();
         for (at, rule) in self.all.iter().enumerate() {
             match &rule.limit.subject {
-                Subject::Who { scheme, id } => {
-                    let mut held = identities.iter().filter(|held| held.scheme == *scheme);
-                    if held.any(|held| providers.matches(scheme, &held.id, id)) {
+                Subject::Who(who) => {
+                    let mut held = identities.iter().filter(|held| held.scheme == who.scheme());
+                    if held.any(|held| providers.matches(who.scheme(), &held.id, who.id().reveal())) {
                         meters.extend(self.one.get(at).cloned().flatten());
                     }
                 }
                 Subject::Each(scheme) => {
                     let held = identities.iter().filter(|held| held.scheme == *scheme);
                     let mut table = self.each.lock();
-                    meters.extend(held.map(|held| table.meter(at, rule, scheme, &held.id)));
+                    meters.extend(held.map(|held| table.meter(at, rule, held)));
                 }
                 Subject::Path(_) => {}
             }
@@ -107,16 +108,16 @@ impl Rules {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::ConfiguredId;
     use crate::config::fair_share::Figures;
     use crate::server::clients::fair_share::meter::Cost;
-    use crate::types::Id;
 
     fn limit(name: &str, subject: Subject) -> Limit {
         Limit { name: name.to_owned(), subject, figures: Figures { writes: Some(5), ..Figures::default() } }
     }
 
     fn who(scheme: &str, id: &str) -> Subject {
-        Subject::Who { scheme: scheme.to_owned(), id: id.to_owned() }
+        Subject::Who(ConfiguredId::new(scheme, id))
     }
 
     #[test]
