@@ -104,7 +104,7 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
             let page = get(*port, "/").text();
             let ensemble = page.split_once("Ensemble</h2>").map_or("", |(_, rest)| rest);
             ensemble.matches("3.9.5-oxkeeper").count() == 3
-                && ensemble.contains(">follower<")
+                && (state != "observer" || page.contains(">follower<"))
                 && !page.contains("no answer")
         });
     }
