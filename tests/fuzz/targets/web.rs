@@ -3,6 +3,7 @@
 /// `path?query` of a request and below it header lines: what is asked for, and by whom.
 pub mod http {
     use oxkeeper::auth::{DigestAlgorithm, Providers};
+    use oxkeeper::config::ConfiguredId;
     use oxkeeper::config::settings::{AdminAuth, Settings};
     use oxkeeper::limits::HTTP_PARAMETERS;
     use oxkeeper::net::http::target::{self, Target};
@@ -14,7 +15,7 @@ pub mod http {
 
     fn gatekeeper() -> Authenticator {
         let digest = Settings::default().admin.auth;
-        let auth = AdminAuth { digest: true, readers: vec![READER.to_owned()], ..digest };
+        let auth = AdminAuth { digest: true, readers: vec![ConfiguredId::parse(READER)], ..digest };
         let providers = Providers { digest: Some(DigestAlgorithm::Sha1), x509: true, ..Default::default() };
         Authenticator::new(&auth, &providers, None, None)
     }
