@@ -7,7 +7,7 @@
 //! * As in ZooKeeper's `AuditHelper`, a successful multi has a record for each part other than a check, and a failed
 //!   multi has one record.
 
-use super::audited_write::{Asked, Write, mode_of, part_of, part_operation, who, with_request};
+use super::audited_write::{Asked, Write, mode_of, operation_of, part_of, part_operation, who, with_request};
 use super::conn::Conn;
 use super::read::ask::{Ask, Holder};
 use super::request::{Origin, Pending, Request, Source};

@@ -57,7 +57,8 @@ mod work;
 mod tests;
 
 pub use admit::Standing;
-pub use audit::{describe_write, operation_of};
+pub use audit::describe_write;
+pub use audited_write::operation_of;
 pub use config::ReplicaConfig;
 pub use conn::accept::{accept, accept_connect};
 pub use conn::login::{
