@@ -110,18 +110,28 @@ impl TreeArgs {
             return of_files(&disk, &base, top, visit, &mut progress).map(|()| 0);
         }
         let (session, _) = session(&self.link, property)?;
-        let mut walk = Walk::new(&session, top, Ask { data: false });
-        let mut seen = 0;
-        while let Some(z) = walk.step()? {
-            let data_len = usize::try_from(z.stat.data_length).unwrap_or(0);
-            visit(&Seen { path: &z.path, acl: &z.acl, data_len, ephemeral: z.stat.ephemeral_owner != 0 })?;
-            seen += 1;
-            progress.count(seen, "znodes");
-        }
-        let forbidden = walk.forbidden;
+        let forbidden = of_session(&session, top, visit)?;
         session.close();
         Ok(forbidden)
     }
+}
+
+/// Visits `top` and its descendants on a running server. Returns how many znodes could not be read.
+///
+/// # Errors
+///
+/// Those of `visit`, or the session fails.
+pub fn of_session(session: &Blocking, top: &str, visit: &mut Visit<'_>) -> Result<u64, Fault> {
+    let mut progress = Progress::on_terminal();
+    let mut walk = Walk::new(session, top, Ask { data: false });
+    let mut seen = 0;
+    while let Some(z) = walk.step()? {
+        let data_len = usize::try_from(z.stat.data_length).unwrap_or(0);
+        visit(&Seen { path: &z.path, acl: &z.acl, data_len, ephemeral: z.stat.ephemeral_owner != 0 })?;
+        seen += 1;
+        progress.count(seen, "znodes");
+    }
+    Ok(walk.forbidden)
 }
 
 fn of_files<D: Disk>(

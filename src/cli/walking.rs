@@ -27,7 +27,8 @@ pub struct Znode {
     pub data: Option<Bytes>,
     pub acl: Vec<Acl>,
     pub stat: Stat,
-    children: Vec<String>,
+    /// `None` if the ACL may be read, but the children may not be listed.
+    children: Option<Vec<String>>,
 }
 
 /// One level of the walk.
@@ -87,7 +88,10 @@ impl<'s> Walk<'s> {
 
     /// Hands a znode on; its children come next.
     fn enter(&mut self, mut znode: Znode) -> Znode {
-        let mut names = std::mem::take(&mut znode.children);
+        let Some(mut names) = znode.children.take() else {
+            self.forbidden += 1;
+            return znode;
+        };
         names.sort_unstable();
         if !names.is_empty() {
             let parent = if znode.path == "/" { String::new() } else { znode.path.clone() };
@@ -128,6 +132,10 @@ async fn several(client: &Client, paths: Vec<String>, ask: Ask) -> Vec<Result<Zn
 async fn one(client: &Client, path: String, ask: Ask) -> Result<Znode, ClientError> {
     let (acl, stat) = client.get_acl(&path).await?;
     let (data, stat) = if ask.data { client.get(&path, false).await? } else { (None, stat) };
-    let children = if stat.num_children > 0 { client.children(&path, false).await? } else { Vec::new() };
+    let listed = if stat.num_children > 0 { client.children(&path, false).await } else { Ok(Vec::new()) };
+    let children = match listed {
+        Err(ClientError::Refused { code: Code::NoAuth, .. }) => None,
+        listed => Some(listed?),
+    };
     Ok(Znode { path, data, acl, stat, children })
 }

@@ -5,6 +5,7 @@
 //! * Every case looks at the healthy state first, where the code must not appear.
 //! * Every answer comes within ten seconds, has the code, a cause, and a cure that names the case.
 
+mod aliases;
 mod files;
 mod keys;
 mod realm;

@@ -6,7 +6,8 @@
 //! * An ACL is set only at the version that was looked at, and only if the plan's `was` (if it has one) still holds.
 //! * A plan that would leave a znode without anybody who may change its ACL is refused as a whole.
 
-use super::plan::{self, AclChange, is_masked, shown, somebody_rules};
+use super::plan::{self, AclChange, is_masked, somebody_rules};
+use super::text::shown;
 use crate::cli::doctor::link::LinkArgs;
 use crate::cli::fault::{Fault, plain};
 use crate::cli::tree_args::session;

@@ -5,10 +5,13 @@
 //! * `audit` and `can` only read. `apply` changes nothing that its undo file does not hold durably.
 //! * Password digests are never printed.
 
+pub(in crate::cli) mod access;
 mod apply;
 mod audit;
 mod can;
-mod plan;
+pub(in crate::cli) mod plan;
+pub(in crate::cli) mod survey;
+pub(in crate::cli) mod text;
 
 use clap::{Args, Subcommand};
 

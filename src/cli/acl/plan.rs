@@ -4,7 +4,7 @@
 //!
 //! * What was read can be set: a path, a list that is not empty, permissions, no masked digest.
 
-use crate::cli::doctor::link::{BITS, letters};
+use super::text::{PERMISSIONS, letters};
 use crate::cli::fault::{Fault, plain};
 use crate::config::properties::byte_order_mark;
 use crate::limits::ACL_PLAN_BYTES;
@@ -104,7 +104,7 @@ pub fn is_masked(scheme: &str, id: &str) -> bool {
 
 /// Letters of `cdrwa` as bits.
 pub fn bits(text: &str) -> Result<i32, String> {
-    let bit = |c: char| BITS.iter().find(|(_, letter, _)| *letter == c).map(|(bit, ..)| *bit);
+    let bit = |c: char| PERMISSIONS.iter().find(|p| p.letter == c).map(|p| p.bit);
     let all = text
         .chars()
         .map(|c| bit(c).ok_or_else(|| format!("{}: permissions are letters of cdrwa", plain(text))));
@@ -163,20 +163,9 @@ pub fn read(file: &Path) -> Result<Vec<AclChange>, Fault> {
     Ok(changes)
 }
 
-/// An entry for people; digests without their hash.
-pub fn shown(list: &[Acl]) -> String {
-    let one = |a: &Acl| {
-        let id = match a.id.scheme.as_str() {
-            "digest" => a.id.id.split(':').next().unwrap_or_default(),
-            _ => &a.id.id,
-        };
-        format!("{}:{}:{}", plain(&a.id.scheme), plain(id), letters(a.perms))
-    };
-    if list.is_empty() { "(empty)".to_owned() } else { list.iter().map(one).collect::<Vec<_>>().join(",") }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::text::shown;
     use super::*;
 
     #[test]

@@ -1,8 +1,5 @@
-//! `oxkeeper doctor acl <path> --as <principal>`: bit by bit, what an ACL gives somebody and why.
-//!
-//! # Invariants
-//!
-//! * The server's own check decides ([`any_of`]); this only names the entry that gives a bit.
+//! `oxkeeper doctor acl <path> --as <principal>`: `oxkeeper acl can` in the form of a doctor's report, with a remedy
+//! for each common cause of a denial.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,18 +9,18 @@ use clap::Args;
 use super::Usage;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::link::{self, BITS, Link, LinkArgs, letters};
+use super::link::{self, Link, LinkArgs};
 use super::report::{Finding, Report};
-use crate::auth::names::NamePolicy;
 use crate::auth::reason::Reason;
-use crate::auth::{Caller, Identities, Providers, any_of};
-use crate::replica::ReplicaConfig;
+use crate::cli::acl::access::{Access, Subject, SubjectError};
+use crate::cli::acl::plan::somebody_rules;
+use crate::cli::acl::text::{PERMISSIONS, letters, quoted, set_acl_argument, shown};
 use crate::types::{Acl, Id, perms};
 
 /// Ids of the tree that are listed.
 const LISTED: usize = 40;
 
-/// Bit by bit: what the ACL of a znode gives somebody, and why
+/// Bit by bit: what the ACL of a znode gives somebody, and why (an alias of oxkeeper acl can)
 #[derive(Debug, Clone, Args)]
 pub struct AclArgs {
     /// The znode
@@ -60,11 +57,12 @@ pub fn run(
             return Ok(());
         }
     };
-    let providers = providers(here);
-    let look = Look { path: &args.path, held: &held, providers: &providers, list: &list };
-    let lacks = look.bits(&args.need, report);
-    look.reasons(lacks, report);
-    look.ids(&link, report);
+    // `skipACL` has a finding of its own, and must not hide what the ACL would deny.
+    let access = Access::new(held, here).enforced();
+    let diagnosis = Diagnosis { path: &args.path, access: &access, list: &list };
+    let lacks = diagnosis.bits(&args.need, report);
+    diagnosis.reasons(lacks, report);
+    list_ids(&access, &link, report);
     Ok(())
 }
 
@@ -82,79 +80,50 @@ fn ways_around(here: &DoctorContext, report: &mut Report) {
 
 /// The identity that is meant.
 fn identity(who: &str, here: &DoctorContext, report: &mut Report) -> Result<Option<Id>, Usage> {
-    let schemes = ["sasl", "digest", "ip", "x509", "world"];
-    if let Some((scheme, id)) = who.split_once(':').filter(|(scheme, _)| schemes.contains(scheme)) {
-        return Ok(Some(Id::new(scheme, id)));
-    }
-    let realm = here.krb5.default_realm();
-    let policy = NamePolicy::new(&here.settings.auth, realm).map_err(|e| Usage(e.to_string()))?;
-    let full = super::keytab::qualified(who, here);
-    match policy.id_of(&full) {
-        Ok(id) => {
-            report.fact(&full, format!("sasl:{id}"));
-            Ok(Some(Id::new("sasl", id)))
+    match Subject::parse(who, here) {
+        Ok(Subject { id, principal }) => {
+            if let Some(principal) = principal {
+                report.fact(principal, id.to_string());
+            }
+            Ok(Some(id))
         }
-        Err(refusal) => {
-            let what = format!("{full}: {}", refusal.detail);
-            report.find(Finding::error(refusal.reason, what).cure(format!("oxkeeper doctor map {full}")));
+        Err(SubjectError::Rules(what)) => Err(Usage(what)),
+        Err(SubjectError::Unmapped { principal, refusal }) => {
+            let what = format!("{principal}: {}", refusal.detail);
+            report
+                .find(Finding::error(refusal.reason, what).cure(format!("oxkeeper doctor map {principal}")));
             Ok(None)
         }
     }
 }
 
-/// The schemes of the server; of one whose configuration is not known, all of them.
-fn providers(here: &DoctorContext) -> Providers {
-    let mut providers = ReplicaConfig::standalone(&here.settings, 0).providers;
-    providers.skip_acl = false;
-    providers.sasl = true;
-    providers.x509 = true;
-    providers.default_realm = here.krb5.default_realm().map(str::to_owned);
-    providers
-}
-
-struct Look<'a> {
+struct Diagnosis<'a> {
     path: &'a str,
-    held: &'a Id,
-    providers: &'a Providers,
+    access: &'a Access,
     list: &'a [Acl],
 }
 
-impl Look<'_> {
-    fn gives(&self, list: &[Acl], bit: i32) -> bool {
-        let identities: Identities = [self.held.clone()].into();
-        any_of(list, bit, Caller { providers: self.providers, identities: &identities })
-    }
-
-    /// Each bit with the entry that gives it; those that are needed and lacking.
+impl Diagnosis<'_> {
+    /// Reports the verdict on each permission. Returns the bits that are needed and denied.
     fn bits(&self, need: &str, report: &mut Report) -> i32 {
-        for entry in self.list {
-            report.fact(format!("ACL of {}", self.path), text(entry));
+        for entry in self.list.chunks(1) {
+            report.fact(format!("ACL of {}", self.path), shown(entry));
         }
         let mut lacks = 0;
-        for (bit, letter, what) in BITS {
-            let by = self.list.iter().find(|entry| self.gives(std::slice::from_ref(entry), bit));
-            let why = match by {
-                Some(entry) => format!("yes, by {}", text(entry)),
-                None if self.gives(self.list, bit) => "yes, the list is empty".to_owned(),
-                None => {
-                    let others = self.list.iter().filter(|entry| entry.perms & bit != 0);
-                    let others: Vec<String> =
-                        others.map(|e| format!("{}:{}", e.id.scheme, e.id.id)).collect();
-                    lacks |= if need.contains(letter) { bit } else { 0 };
-                    match others.is_empty() {
-                        true => "no, nobody has it".to_owned(),
-                        false => format!("no, only {} has it", others.join(", ")),
-                    }
-                }
-            };
-            report.fact(format!("{letter} {what}"), why);
+        for permission in &PERMISSIONS {
+            let verdict = self.access.explain(self.list, permission.bit);
+            if !verdict.is_granted() && need.contains(permission.letter) {
+                lacks |= permission.bit;
+            }
+            let name = format!("{} {}", permission.letter, permission.allows);
+            report.fact(name, format!("{}, {verdict}", verdict.answer()));
         }
         lacks
     }
 
     /// Why bits are lacking: the user under another form of its name, a fence, or simply not in the list.
     fn reasons(&self, lacks: i32, report: &mut Report) {
-        if !self.list.is_empty() && self.list.iter().all(|entry| entry.perms & perms::ADMIN == 0) {
+        if !self.list.is_empty() && !somebody_rules(self.list) {
             let what = format!("{}: no entry has a", self.path);
             report.find(Finding::error(Doc::NoAdmin, what).cure(
                 "on the server's host as root, with rescue.socket configured: oxkeeper rescue --session <0x...> \
@@ -164,47 +133,38 @@ impl Look<'_> {
         if lacks == 0 {
             return;
         }
-        let who = format!("{}:{}", self.held.scheme, self.held.id);
-        let what = format!("{}: {who} lacks {}", self.path, letters(lacks));
+        let what = format!("{}: {} lacks {}", self.path, self.access.id(), letters(lacks));
         let fence = perms::CREATE | perms::DELETE;
-        let fenced = |e: &&Acl| e.id.scheme == "digest" && e.perms == fence;
-        if lacks & fence != 0 && self.list.iter().any(|e| fenced(&e)) {
+        if lacks & fence != 0 && self.list.iter().any(|e| e.id.scheme == "digest" && e.perms == fence) {
             let what = format!("{what}; c and d belong to the digest of the active ResourceManager alone");
             return report.find(Finding::error(Doc::Fencing, what).cure(format!(
-                "start the ResourceManager whose store this is; if it is gone for good, as its user with ADMIN: setAcl \
-                 {} {who}:cdrwa (never deleteall without a dump: oxkeeper dump)",
-                self.path
+                "start the ResourceManager whose store this is; if it is gone for good, as its user with ADMIN: {} \
+                 (never deleteall without a dump: oxkeeper dump)",
+                self.grant(&[])
             )));
         }
-        let first = |id: &str| id.split(['/', '@']).next().unwrap_or_default().to_owned();
-        let other = self.list.iter().find(|e| {
-            e.id.scheme == "sasl"
-                && self.held.scheme == "sasl"
-                && e.id != *self.held
-                && first(&e.id.id) == first(&self.held.id)
-        });
-        match other {
-            Some(entry) => {
-                let what = format!("{what}; the ACL has {}", text(entry));
-                report.find(Finding::error(Doc::IdShape, what).cure(self.reshape(entry)));
-            }
-            None => report.find(Finding::error(Reason::AclDenied, what).cure(format!(
-                "as somebody with ADMIN: setAcl {} {}",
-                self.path,
-                self.with_held()
-            ))),
-        }
+        let grant = self.grant(self.list);
+        report.find(
+            match self.list.iter().find(|e| e.id.scheme == "sasl" && self.access.is_other_form(&e.id)) {
+                Some(entry) => {
+                    let what = format!("{what}; the ACL has {}", shown(std::slice::from_ref(entry)));
+                    Finding::error(Doc::IdShape, what)
+                        .cure(format!("{grant}; or in zoo.cfg: {}", self.settings_for(entry)))
+                }
+                None => {
+                    Finding::error(Reason::AclDenied, what).cure(format!("as somebody with ADMIN: {grant}"))
+                }
+            },
+        );
     }
 
-    /// The setting that makes both forms one, and the ACL for the present form.
-    fn reshape(&self, entry: &Acl) -> String {
-        let has = |id: &str, c: char| id.contains(c);
-        let (held, listed) = (&self.held.id, &entry.id.id);
+    /// The settings that make the identity match `entry`.
+    fn settings_for(&self, entry: &Acl) -> String {
         let mut keys = Vec::new();
         for (c, key) in
             [('/', "kerberos.removeHostFromPrincipal"), ('@', "kerberos.removeRealmFromPrincipal")]
         {
-            match (has(held, c), has(listed, c)) {
+            match (self.access.id().id.contains(c), entry.id.id.contains(c)) {
                 (true, false) => keys.push(format!("{key}=true")),
                 (false, true) => keys.push(format!("{key}=false")),
                 _ => {}
@@ -213,52 +173,38 @@ impl Look<'_> {
         if keys.is_empty() {
             keys.push("acl.compare.shortName=true (host parts differ)".to_owned());
         }
-        format!("setAcl {} {}; or in zoo.cfg: {}", self.path, self.with_held(), keys.join(" and "))
+        keys.join(" and ")
     }
 
-    fn with_held(&self) -> String {
-        let own = Acl { perms: perms::ALL, id: self.held.clone() };
-        let others = self.list.iter().filter(|e| e.id != *self.held);
-        others.map(text).chain([text(&own)]).collect::<Vec<_>>().join(",")
-    }
-
-    /// Every form of an id in the tree, and whether it matches.
-    fn ids(&self, link: &Link, report: &mut Report) {
-        let mut seen: BTreeMap<Id, usize> = BTreeMap::new();
-        let whole = link.walk("/", |_, list| {
-            for entry in list {
-                *seen.entry(entry.id.clone()).or_default() += 1;
+    /// How to give the identity every permission, next to the entries of `kept`.
+    fn grant(&self, kept: &[Acl]) -> String {
+        let id = self.access.id();
+        let mut list: Vec<Acl> = kept.iter().filter(|entry| entry.id != *id).cloned().collect();
+        list.push(Acl { perms: perms::ALL, id: id.clone() });
+        match set_acl_argument(&list) {
+            Some(argument) => format!("setAcl {} {}", quoted(self.path), quoted(&argument)),
+            None => {
+                format!("give {id} the permissions cdrwa on {} with a plan for oxkeeper acl apply", self.path)
             }
-        });
-        let mut ids: Vec<(Id, usize)> = seen.into_iter().collect();
-        ids.sort_by_key(|(_, znodes)| Reverse(*znodes));
-        for (id, znodes) in ids.into_iter().take(LISTED) {
-            let entry = Acl { perms: perms::ALL, id };
-            let matches = if self.gives(std::slice::from_ref(&entry), perms::READ) {
-                "matches"
-            } else {
-                "does not match"
-            };
-            report.fact(
-                format!("id {}:{}", entry.id.scheme, shown(&entry.id)),
-                format!("{znodes} znodes, {matches}"),
-            );
-        }
-        if !whole {
-            report.fact("ids", "of the first znodes alone, the tree is larger");
         }
     }
 }
 
-/// An entry as setAcl takes it.
-pub fn text(entry: &Acl) -> String {
-    format!("{}:{}:{}", entry.id.scheme, entry.id.id, letters(entry.perms))
-}
-
-/// The id without the hash of a password.
-fn shown(id: &Id) -> &str {
-    match id.scheme.as_str() {
-        "digest" => id.id.split(':').next().unwrap_or_default(),
-        _ => &id.id,
+/// Lists the most frequent ids at the top of the tree, and whether each matches the identity.
+fn list_ids(access: &Access, link: &Link, report: &mut Report) {
+    let mut seen: BTreeMap<Id, usize> = BTreeMap::new();
+    let whole = link.walk("/", |_, list| {
+        for entry in list {
+            *seen.entry(entry.id.clone()).or_default() += 1;
+        }
+    });
+    let mut ids: Vec<(Id, usize)> = seen.into_iter().collect();
+    ids.sort_by_key(|(_, znodes)| Reverse(*znodes));
+    for (id, znodes) in ids.into_iter().take(LISTED) {
+        let matches = if access.matches(&id) { "matches" } else { "does not match" };
+        report.fact(format!("id {}", id.to_string().escape_debug()), format!("{znodes} znodes, {matches}"));
+    }
+    if !whole {
+        report.fact("ids", "of the first znodes alone, the tree is larger");
     }
 }

@@ -1,28 +1,28 @@
-//! `oxkeeper doctor acl-audit [prefix]`: znodes that anybody may change, and the batch that closes them.
-//!
-//! # Invariants
-//!
-//! * Nothing is set: the batch is printed, the dry run first.
+//! `oxkeeper doctor acl-audit [prefix]`: `oxkeeper acl audit` in the form of a doctor's report, with a batch of
+//! commands that closes the open znodes. Nothing is set.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use clap::Args;
 
+use super::Usage;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::link::{self, LinkArgs, letters};
+use super::link::{self, LinkArgs};
 use super::report::{Finding, Report};
-use crate::types::{Acl, perms};
+use crate::cli::acl::survey::{Survey, closed, is_open, parse_owner};
+use crate::cli::acl::text::{quoted, set_acl_argument};
+use crate::cli::tree_args::of_session;
+use crate::limits::AUDIT_IDENTITIES;
+use crate::types::{Acl, Id, perms};
 
-/// Lines of a batch.
+/// Most znodes in a batch.
 const BATCH: usize = 1000;
 /// Prefixes that are listed.
 const WORST: usize = 10;
-/// What nobody in particular should have.
-const CHANGES: i32 = perms::WRITE | perms::CREATE | perms::DELETE | perms::ADMIN;
 
-/// Znodes that anybody may change, and a ready batch of setAcl
+/// Znodes that anybody may change, and a ready batch of setAcl (an alias of oxkeeper acl audit)
 #[derive(Debug, Clone, Args)]
 pub struct AclAuditArgs {
     /// Where to begin
@@ -36,85 +36,133 @@ pub struct AclAuditArgs {
     pub link: LinkArgs,
 }
 
-/// Looks.
-pub fn run(args: &AclAuditArgs, properties: &[String], here: &DoctorContext, report: &mut Report) {
-    let Some(link) = link::open(&args.link, properties, here, report) else { return };
+/// Surveys the tree of a running server.
+///
+/// # Errors
+///
+/// `--owner` is no identity.
+pub fn run(
+    args: &AclAuditArgs,
+    properties: &[String],
+    here: &DoctorContext,
+    report: &mut Report,
+) -> Result<(), Usage> {
+    let owner = args.owner.as_deref().map(parse_owner).transpose().map_err(|e| Usage(e.to_string()))?;
+    let Some(link) = link::open(&args.link, properties, here, report) else { return Ok(()) };
     if let Err(error) = link.acl(&args.prefix) {
-        return link::unreadable(&args.prefix, &error, report);
+        link::unreadable(&args.prefix, &error, report);
+        return Ok(());
     }
-    let mut seen = Seen::default();
-    let whole = link.walk(&args.prefix, |path, list| seen.znode(path, list));
-    let cut = if whole { "" } else { " (of the first znodes alone, the tree is larger)" };
-    let open = seen.open.len();
-    report.fact("znodes", format!("{}{cut}", seen.all));
-    report.fact("anybody may change", format!("{open} ({}%)", 100 * open / seen.all.max(1)));
-    if open == 0 {
-        return;
+    let mut survey = Survey::new(None);
+    let mut open = OpenZnodes::default();
+    let walked = of_session(link.session(), &args.prefix, &mut |seen| {
+        survey.add(seen.path, seen.acl);
+        open.add(seen.path, seen.acl);
+        Ok(())
+    });
+    match walked {
+        Ok(0) => {}
+        Ok(forbidden) => report.fact("could not be read", format!("{forbidden}: log in as super to see all")),
+        Err(fault) => {
+            report.find(Finding::error(Doc::ServerUnreachable, format!("{}: {fault}", link.server)))
+        }
     }
-    let mut worst: Vec<(&String, &usize)> = seen.prefixes.iter().collect();
-    worst.sort_by_key(|(_, count)| Reverse(**count));
-    for (prefix, count) in worst.iter().take(WORST) {
-        report.fact(format!("below {prefix}"), count.to_string());
+    let totals = survey.finish();
+    report.fact("znodes", totals.znodes.to_string());
+    report
+        .fact("anybody may change", format!("{} ({}%)", open.count, 100 * open.count / totals.znodes.max(1)));
+    for (problem, found) in &totals.problems {
+        let (name, meaning, _) = problem.text();
+        report.fact(name, format!("{} znodes; {meaning}", found.count));
     }
-    let owner = args.owner.clone().or_else(|| seen.owner()).unwrap_or_else(|| "sasl:<owner>".to_owned());
-    let first: Vec<&str> = seen.open.iter().take(3).map(|(path, _)| path.as_str()).collect();
-    let what = format!("{open} of {} znodes, such as {}", seen.all, first.join(" "));
-    let shell = format!("oxkeeper shell -server {}", link.server);
-    report.find(
-        Finding::error(Doc::WorldWritable, what)
-            .cure(format!("look with the dry run below, then run its setAcl lines as {owner}")),
-    );
-    report.paste("# dry run: what is there now");
-    let batch = || seen.open.iter().take(BATCH);
-    batch().for_each(|(path, _)| report.paste(format!("{shell} getAcl {}", quoted(path))));
-    report.paste("# the batch: everybody may still read");
-    for (path, list) in batch() {
-        report.paste(format!("{shell} setAcl {} {}", quoted(path), quoted(&closed(list, &owner))));
+    if open.count > 0 {
+        let owner = owner.unwrap_or_else(|| open.usual_owner());
+        open.describe(totals.znodes, &owner, report);
+        open.paste_batch(&args.prefix, &link.server, &owner, report);
     }
+    Ok(())
 }
 
+/// The znodes that anybody may change, and the owners of the znodes around them.
 #[derive(Default)]
-struct Seen {
-    all: usize,
-    open: Vec<(String, Vec<Acl>)>,
-    prefixes: BTreeMap<String, usize>,
-    owners: BTreeMap<String, usize>,
+struct OpenZnodes {
+    count: u64,
+    /// The first [`BATCH`] of them.
+    first: Vec<(String, Vec<Acl>)>,
+    by_prefix: BTreeMap<String, u64>,
+    owners: BTreeMap<Id, u64>,
 }
 
-impl Seen {
-    fn znode(&mut self, path: &str, list: &[Acl]) {
-        self.all += 1;
-        for entry in list.iter().filter(|e| e.perms == perms::ALL && e.id.scheme != "world") {
-            *self.owners.entry(format!("{}:{}", entry.id.scheme, entry.id.id)).or_default() += 1;
+impl OpenZnodes {
+    fn add(&mut self, path: &str, acl: &[Acl]) {
+        for entry in acl.iter().filter(|entry| entry.perms == perms::ALL) {
+            let alone = std::slice::from_ref(entry);
+            if !is_open(alone) && set_acl_argument(alone).is_some() {
+                count_bounded(&mut self.owners, entry.id.clone());
+            }
         }
-        let world = |e: &Acl| e.id.scheme == "world" && e.perms & CHANGES != 0;
-        if list.is_empty() || list.iter().any(world) {
-            let top = path.split('/').nth(1).unwrap_or_default();
-            *self.prefixes.entry(format!("/{top}")).or_default() += 1;
-            self.open.push((path.to_owned(), list.to_vec()));
+        if is_open(acl) {
+            self.count += 1;
+            count_bounded(&mut self.by_prefix, format!("/{}", path.split('/').nth(1).unwrap_or_default()));
+            if self.first.len() < BATCH {
+                self.first.push((path.to_owned(), acl.to_vec()));
+            }
         }
     }
 
-    fn owner(&self) -> Option<String> {
-        self.owners.iter().max_by_key(|(_, count)| **count).map(|(owner, _)| owner.clone())
+    fn usual_owner(&self) -> Id {
+        let usual = self.owners.iter().max_by_key(|(_, count)| **count);
+        usual.map_or_else(|| Id::new("sasl", "<owner>"), |(owner, _)| owner.clone())
+    }
+
+    fn describe(&self, znodes: u64, owner: &Id, report: &mut Report) {
+        let mut worst: Vec<(&String, &u64)> = self.by_prefix.iter().collect();
+        worst.sort_by_key(|(_, count)| Reverse(**count));
+        for (prefix, count) in worst.iter().take(WORST) {
+            report.fact(format!("below {prefix}"), count.to_string());
+        }
+        let examples: Vec<&str> = self.first.iter().take(3).map(|(path, _)| path.as_str()).collect();
+        let what = format!("{} of {znodes} znodes, such as {}", self.count, examples.join(" "));
+        let cure = format!(
+            "look with the dry run below, check that {owner} is the right owner (--owner), then run its setAcl lines"
+        );
+        report.find(Finding::error(Doc::WorldWritable, what).cure(cure));
+    }
+
+    fn paste_batch(&self, prefix: &str, server: &str, owner: &Id, report: &mut Report) {
+        let server = quoted(server);
+        let batch: Vec<(String, String)> = self
+            .first
+            .iter()
+            .filter_map(|(path, acl)| Some((quoted(path), quoted(&set_acl_argument(&closed(acl, owner))?))))
+            .collect();
+        report.paste("# dry run: what is there now");
+        for (path, _) in &batch {
+            report.paste(format!("oxkeeper shell -server {server} getAcl {path}"));
+        }
+        report.paste("# the batch: everybody may still read");
+        for (path, acl) in &batch {
+            report.paste(format!("oxkeeper shell -server {server} setAcl {path} {acl}"));
+        }
+        let left = self.count - batch.len() as u64;
+        if left > 0 {
+            let hash = if owner.scheme == "digest" { ":<hash>" } else { "" };
+            let owner = quoted(&format!("{owner}{hash}"));
+            let prefix = quoted(prefix);
+            report.paste(format!(
+                "# {left} more need a plan: they are beyond the first {BATCH}, or have a digest or an id with a comma"
+            ));
+            report.paste(format!(
+                "oxkeeper acl audit {prefix} --server {server} --owner {owner} --plan close.jsonl"
+            ));
+            report.paste(format!("oxkeeper acl apply close.jsonl --server {server} --undo undo.jsonl"));
+        }
     }
 }
 
-/// The list without the world's changes: what it reads, the others, and the owner.
-fn closed(list: &[Acl], owner: &str) -> String {
-    let mut entries: Vec<String> = vec![format!("{owner}:cdrwa")];
-    for entry in list {
-        let id = format!("{}:{}", entry.id.scheme, entry.id.id);
-        let bits = if entry.id.scheme == "world" { entry.perms & perms::READ } else { entry.perms };
-        if bits != 0 && id != owner {
-            entries.push(format!("{id}:{}", letters(bits)));
-        }
+/// Counts `key`, unless it is new and the table is full.
+fn count_bounded<K: Ord>(counts: &mut BTreeMap<K, u64>, key: K) {
+    if counts.len() < AUDIT_IDENTITIES || counts.contains_key(&key) {
+        *counts.entry(key).or_default() += 1;
     }
-    entries.join(",")
-}
-
-/// For a shell.
-fn quoted(text: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-:,@=%+".contains(c);
-    if text.chars().all(plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }

@@ -135,6 +135,10 @@ pub(in crate::cli) fn connect(
 }
 
 impl Link {
+    pub fn session(&self) -> &Blocking {
+        &self.session
+    }
+
     /// A znode's ACL.
     ///
     /// # Errors
@@ -183,17 +187,3 @@ pub fn unreadable(path: &str, error: &ClientError, report: &mut Report) {
         _ => Finding::error(Doc::ServerUnreachable, what),
     });
 }
-
-/// Permission bits as letters, in the order of `cdrwa`.
-pub fn letters(bits: i32) -> String {
-    BITS.iter().filter(|(bit, ..)| bits & bit != 0).map(|(_, letter, _)| *letter).collect()
-}
-
-/// Bit, letter, and what it allows.
-pub const BITS: [(i32, char, &str); 5] = [
-    (crate::types::perms::CREATE, 'c', "create children"),
-    (crate::types::perms::DELETE, 'd', "delete children"),
-    (crate::types::perms::READ, 'r', "read and list"),
-    (crate::types::perms::WRITE, 'w', "set data"),
-    (crate::types::perms::ADMIN, 'a', "set the ACL"),
-];

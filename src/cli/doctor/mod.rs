@@ -94,10 +94,7 @@ pub fn run(args: &DoctorArgs) -> i32 {
         What::Acl(args) => acl::run(args, properties, &here, &mut report),
         What::Sessions(args) => sessions::run(args, &here, &mut report),
         What::Tls(args) => tls::run(args, &here, &mut report),
-        What::AclAudit(args) => {
-            acl_audit::run(args, properties, &here, &mut report);
-            Ok(())
-        }
+        What::AclAudit(args) => acl_audit::run(args, properties, &here, &mut report),
     };
     match looked {
         Ok(()) => report.end(args.json),

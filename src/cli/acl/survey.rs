@@ -1,0 +1,268 @@
+//! Judges the ACLs of a tree and closes the open ones. `acl audit` and its alias `doctor acl-audit` print the results.
+//!
+//! Memory does not grow with the tree: a survey keeps counts, a few examples and a bounded number of identities.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::plan::somebody_rules;
+use super::text::shown;
+use crate::auth::{DigestAlgorithm, Providers};
+use crate::cli::fault::plain;
+use crate::limits::{AUDIT_EXAMPLES, AUDIT_IDENTITIES};
+use crate::tree::CONFIG_PATH;
+use crate::types::{Acl, Id, perms};
+
+/// Permissions that only named identities should have.
+const CHANGES: i32 = perms::WRITE | perms::CREATE | perms::DELETE | perms::ADMIN;
+
+/// What can be wrong with an ACL.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Problem {
+    Empty,
+    WorldWritable,
+    NoAdmin,
+    EveryAddress,
+    UnknownScheme,
+    BadId,
+    Orphan,
+    NoPermission,
+    Twice,
+}
+
+impl Problem {
+    /// Name, meaning and remedy.
+    pub fn text(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Problem::Empty => ("empty", "the list is empty: anybody may do everything", "set an ACL"),
+            Problem::WorldWritable => (
+                "world-writable",
+                "anybody may set data, create or delete children, or set the ACL",
+                "acl audit --plan <file> --owner <scheme:id>, then acl apply <file>",
+            ),
+            Problem::NoAdmin => (
+                "no-admin",
+                "nobody may change the ACL any more",
+                "as super, or with oxkeeper rescue: setAcl",
+            ),
+            Problem::EveryAddress => (
+                "every-address",
+                "an ip entry covers every address: the same as anybody",
+                "name a smaller network",
+            ),
+            Problem::UnknownScheme => (
+                "unknown-scheme",
+                "the scheme of an entry is none that a server has built in: it gives nobody anything",
+                "remove the entry, or register its provider",
+            ),
+            Problem::BadId => (
+                "bad-id",
+                "the id of an entry is none of its scheme: it gives nobody anything",
+                "correct the entry",
+            ),
+            Problem::Orphan => {
+                ("orphan", "an entry names somebody who is not in --principals", "remove or rename the entry")
+            }
+            Problem::NoPermission => ("no-permission", "an entry gives no permission", "remove the entry"),
+            Problem::Twice => ("twice", "one identity stands in several entries", "join them"),
+        }
+    }
+}
+
+/// The znodes that have one [`Problem`].
+#[derive(Default)]
+pub struct Occurrences {
+    pub count: u64,
+    /// The first paths, each with its ACL.
+    pub examples: Vec<String>,
+}
+
+/// What a survey has counted.
+#[derive(Default)]
+pub struct Totals {
+    pub znodes: u64,
+    pub problems: BTreeMap<Problem, Occurrences>,
+    /// The number of entries that name each identity.
+    pub identities: BTreeMap<String, u64>,
+    /// Entries of the identities beyond [`AUDIT_IDENTITIES`].
+    pub other_identities: u64,
+}
+
+/// A survey in progress.
+pub struct Survey {
+    known: Option<BTreeSet<String>>,
+    totals: Totals,
+}
+
+impl Survey {
+    /// With `known` principals, entries that name anybody else are reported as orphans.
+    pub fn new(known: Option<BTreeSet<String>>) -> Survey {
+        Survey { known, totals: Totals::default() }
+    }
+
+    pub fn add(&mut self, path: &str, acl: &[Acl]) {
+        self.totals.znodes += 1;
+        let mut problems = self.judge(acl);
+        if path == CONFIG_PATH {
+            // The server creates this znode read-only; only reconfig changes it.
+            problems.remove(&Problem::NoAdmin);
+        }
+        for problem in problems {
+            let occurrences = self.totals.problems.entry(problem).or_default();
+            occurrences.count += 1;
+            if occurrences.examples.len() < AUDIT_EXAMPLES {
+                occurrences.examples.push(format!("{}  {}", path.escape_debug(), shown(acl)));
+            }
+        }
+        for entry in acl {
+            self.count_identity(&entry.id);
+        }
+    }
+
+    pub fn finish(self) -> Totals {
+        self.totals
+    }
+
+    fn count_identity(&mut self, id: &Id) {
+        let name = format!("{}:{}", plain(&id.scheme), plain(id.name()));
+        let identities = &mut self.totals.identities;
+        if identities.len() < AUDIT_IDENTITIES || identities.contains_key(&name) {
+            *identities.entry(name).or_default() += 1;
+        } else {
+            self.totals.other_identities += 1;
+        }
+    }
+
+    fn judge(&self, acl: &[Acl]) -> BTreeSet<Problem> {
+        let mut problems = BTreeSet::new();
+        if acl.is_empty() {
+            problems.insert(Problem::Empty);
+            return problems;
+        }
+        if !somebody_rules(acl) {
+            problems.insert(Problem::NoAdmin);
+        }
+        let mut seen = BTreeSet::new();
+        for entry in acl {
+            let Id { scheme, id } = &entry.id;
+            if !seen.insert(&entry.id) {
+                problems.insert(Problem::Twice);
+            }
+            if entry.perms & perms::ALL == 0 {
+                problems.insert(Problem::NoPermission);
+            }
+            problems.extend(self.judge_id(scheme, id, lets_anybody_change(entry)));
+        }
+        problems
+    }
+
+    /// The problem with the id of an entry, if it has one.
+    fn judge_id(&self, scheme: &str, id: &str, is_open: bool) -> Option<Problem> {
+        match scheme {
+            "world" if id != "anyone" => Some(Problem::BadId),
+            "world" => is_open.then_some(Problem::WorldWritable),
+            "ip" if is_open => Some(Problem::EveryAddress),
+            "digest" | "ip" | "sasl" | "x509" if !every_scheme().valid(scheme, id) => Some(Problem::BadId),
+            "sasl" | "x509" | "digest" if self.is_orphan(scheme, id) => Some(Problem::Orphan),
+            "digest" | "ip" | "sasl" | "x509" | "super" => None,
+            _ => Some(Problem::UnknownScheme),
+        }
+    }
+
+    /// Whether the id is missing from the known principals, which may give the whole id or its first component.
+    fn is_orphan(&self, scheme: &str, id: &str) -> bool {
+        let Some(known) = &self.known else { return false };
+        let first = match scheme {
+            "sasl" => id.split(['/', '@']).next(),
+            "digest" => id.split(':').next(),
+            _ => None,
+        };
+        !known.contains(id) && !first.is_some_and(|name| known.contains(name))
+    }
+}
+
+/// All schemes that a server has built in.
+fn every_scheme() -> Providers {
+    Providers { digest: Some(DigestAlgorithm::Sha1), sasl: true, x509: true, ..Providers::default() }
+}
+
+fn lets_anybody_change(entry: &Acl) -> bool {
+    let Id { scheme, id } = &entry.id;
+    let is_anybody = scheme == "world" || (scheme == "ip" && id.ends_with("/0"));
+    is_anybody && entry.perms & CHANGES != 0
+}
+
+/// Whether anybody may change a znode with this ACL.
+pub fn is_open(acl: &[Acl]) -> bool {
+    acl.is_empty() || acl.iter().any(lets_anybody_change)
+}
+
+/// The ACL that replaces an open one: the owner may do everything, and anybody may still read what he could read.
+pub fn closed(acl: &[Acl], owner: &Id) -> Vec<Acl> {
+    let mut list = vec![Acl { perms: perms::ALL, id: owner.clone() }];
+    for entry in acl.iter().filter(|entry| entry.id.scheme != "world" && entry.id != *owner) {
+        if !lets_anybody_change(entry) {
+            list.push(entry.clone());
+        } else if entry.perms & perms::READ != 0 {
+            list.push(Acl { perms: perms::READ, id: entry.id.clone() });
+        }
+    }
+    if acl.is_empty() || acl.iter().any(|entry| entry.id.scheme == "world" && entry.perms & perms::READ != 0)
+    {
+        list.push(Acl::read_only());
+    }
+    list
+}
+
+/// The argument of `--owner` is not the identity of somebody in particular.
+#[derive(Debug, thiserror::Error)]
+#[error("--owner {0}: give scheme:id, such as sasl:hbase")]
+pub struct BadOwner(String);
+
+/// Reads the argument of `--owner`.
+pub fn parse_owner(text: &str) -> Result<Id, BadOwner> {
+    match text.split_once(':') {
+        Some((scheme, id)) if !id.is_empty() && scheme != "world" => Ok(Id::new(scheme, id)),
+        _ => Err(BadOwner(plain(text))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn acl(scheme: &str, id: &str, perms: i32) -> Acl {
+        Acl { perms, id: Id::new(scheme, id) }
+    }
+
+    #[test]
+    fn each_finding_is_made_and_a_good_list_has_none() {
+        let known = ["hbase", "kafka/h@R"].map(str::to_owned).into();
+        let survey = Survey::new(Some(known));
+        let of = |list: &[Acl]| survey.judge(list).into_iter().collect::<Vec<_>>();
+        assert_eq!(of(&[acl("sasl", "hbase/h@R", 31), Acl::read_only()]), []);
+        assert_eq!(of(&[]), [Problem::Empty]);
+        assert_eq!(of(&[Acl::open()]), [Problem::WorldWritable]);
+        assert_eq!(of(&[acl("sasl", "kafka/h@R", 15)]), [Problem::NoAdmin]);
+        assert_eq!(of(&[acl("sasl", "gone", 31)]), [Problem::Orphan]);
+        assert_eq!(of(&[acl("ip", "0.0.0.0/0", 31)]), [Problem::EveryAddress]);
+        assert_eq!(of(&[acl("krb", "x", 31)]), [Problem::UnknownScheme]);
+        assert_eq!(of(&[acl("digest", "nocolon", 31)]), [Problem::BadId]);
+        assert_eq!(of(&[acl("sasl", "hbase", 31), acl("ip", "1.2.3.4", 0)]), [Problem::NoPermission]);
+        assert_eq!(of(&[acl("sasl", "hbase", 31), acl("sasl", "hbase", 1)]), [Problem::Twice]);
+    }
+
+    #[test]
+    fn what_is_closed_keeps_its_readers_and_gets_an_owner() {
+        let owner = Id::new("sasl", "hbase");
+        let was = [Acl::open(), acl("sasl", "hbase", 1), acl("digest", "a:b", 1)];
+        assert_eq!(
+            closed(&was, &owner),
+            [acl("sasl", "hbase", 31), acl("digest", "a:b", 1), Acl::read_only()]
+        );
+        assert_eq!(closed(&[acl("world", "anyone", perms::WRITE)], &owner), [acl("sasl", "hbase", 31)]);
+        assert_eq!(
+            closed(&[acl("ip", "0.0.0.0/0", 31), acl("ip", "10.0.0.0/8", 31)], &owner),
+            [acl("sasl", "hbase", 31), acl("ip", "0.0.0.0/0", 1), acl("ip", "10.0.0.0/8", 31)]
+        );
+    }
+}

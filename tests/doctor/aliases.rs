@@ -1,0 +1,105 @@
+//! `doctor acl` and `doctor acl-audit` agree with `acl can` and `acl audit`, and their commands are safe to paste.
+
+use std::process::Command;
+use std::time::Duration;
+
+use oxkeeper::auth::{DigestAlgorithm, generate_digest};
+use oxkeeper::client::{Blocking, ClientConfig};
+use oxkeeper::types::{Acl, CreateMode, Id, perms};
+
+use crate::doctor::told::doctor;
+use crate::support::dirs::Dir;
+use crate::support::{Server, Spec, ox, process};
+
+const LIMIT: Duration = Duration::from_secs(120);
+
+fn full(scheme: &str, id: &str) -> Acl {
+    Acl { perms: perms::ALL, id: Id::new(scheme, id) }
+}
+
+fn server_with(znodes: &[(&str, Vec<Acl>)]) -> (Server, Blocking) {
+    let spec = Spec::new()
+        .cfg("authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider")
+        .cfg("authProvider.2=org.apache.zookeeper.server.auth.X509AuthenticationProvider");
+    let server = ox::start(&spec).expect("a server");
+    let config = ClientConfig::new(&server.address()).expect("an address");
+    let session = Blocking::connect(config).expect("a session").0;
+    for (path, acl) in znodes {
+        session.wait(session.client().create(path, None, acl, CreateMode::Persistent)).expect(path);
+    }
+    (server, session)
+}
+
+fn exit_code(arguments: &[&str]) -> Option<i32> {
+    process::run(ox::command(arguments), None, LIMIT).expect("it ends").0.code()
+}
+
+#[test]
+fn the_pasted_commands_close_every_znode_and_keep_every_entry() {
+    let bob = generate_digest(DigestAlgorithm::Sha1, "bob:pw");
+    let others = [
+        ("/t/subject", full("x509", "CN=ops,O=Example")),
+        ("/t/comma", full("sasl", "hbase:cdrwa,world:anyone")),
+        ("/t/digest", full("digest", &bob)),
+        ("/t/it's $plain", full("sasl", "kafka")),
+    ];
+    let mut znodes = vec![("/t", vec![Acl::open()]), ("/t/address", vec![full("ip", "0.0.0.0/0")])];
+    znodes.extend(others.iter().map(|(path, entry)| (*path, vec![Acl::open(), entry.clone()])));
+    let (server, session) = server_with(&znodes);
+    let at = server.address();
+
+    let told = doctor(&[], &["acl-audit", "/t", "--server", &at]);
+    told.names("22", "DOC_WORLD_WRITABLE", "sasl:kafka is the right owner");
+    assert!(!told.text().contains(&bob), "{}", told.text());
+    assert_eq!(exit_code(&["acl", "audit", "/t", "--server", &at]), Some(1));
+
+    let pasted: Vec<&str> =
+        told.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
+    let home = Dir::new("batch");
+    let mut shell = Command::new("sh");
+    shell.current_dir(home.path()).env("OXKEEPER", ox::binary());
+    shell.arg("-c").arg(format!("oxkeeper() {{ \"$OXKEEPER\" \"$@\"; }}\n{}", pasted.join("\n")));
+    let (status, printed) = process::run(shell, None, LIMIT).expect("it ends");
+    assert!(status.success(), "{pasted:#?}\n{printed}");
+
+    doctor(&[], &["acl-audit", "/t", "--server", &at]).healthy();
+    assert_eq!(exit_code(&["acl", "audit", "/t", "--server", &at]), Some(0));
+    session.wait(session.client().add_auth("digest", b"bob:pw")).expect("authenticated");
+    for (path, entry) in others {
+        let (acl, _) = session.wait(session.client().get_acl(path)).expect(path);
+        let mut expected = vec![full("sasl", "kafka"), entry, Acl::read_only()];
+        expected.dedup();
+        assert_eq!(acl, expected, "{path}");
+    }
+    assert_eq!(exit_code(&["doctor", "acl-audit", "--server", &at, "--owner", "world:anyone"]), Some(2));
+}
+
+#[test]
+fn an_open_znode_is_found_although_its_children_cannot_be_listed() {
+    let acl = vec![Acl { perms: perms::ADMIN | perms::CREATE, id: Id::new("world", "anyone") }];
+    let (server, _session) = server_with(&[("/t", acl), ("/t/child", vec![Acl::open()])]);
+    let told = doctor(&[], &["acl-audit", "/t", "--server", &server.address()]);
+    told.names("22", "DOC_WORLD_WRITABLE", "dry run");
+    assert!(told.text().contains("could not be read"), "{}", told.text());
+}
+
+#[test]
+fn both_spellings_decide_alike_and_print_no_hash() {
+    let bob = generate_digest(DigestAlgorithm::Sha1, "bob:pw");
+    let anybody = Acl { perms: perms::READ | perms::ADMIN, id: Id::new("world", "anyone") };
+    let (server, _session) =
+        server_with(&[("/t", vec![full("x509", "CN=ops,O=Example"), full("digest", &bob), anybody])]);
+    let at = server.address();
+    for (who, need, expected) in [
+        ("x509:CN=ops,O=Example", "cdrwa", 0),
+        (&format!("digest:{bob}"), "w", 0),
+        ("anyone", "r", 0),
+        ("world:anyone", "w", 1),
+        ("sasl:eve", "rw", 1),
+    ] {
+        let told = doctor(&[], &["acl", "/t", "--as", who, "--need", need, "--server", &at]);
+        assert_eq!(told.exit, Some(expected), "{}", told.text());
+        assert_eq!(exit_code(&["acl", "can", who, need, "/t", "--server", &at]), Some(expected), "{who}");
+        assert!(!told.text().contains(&bob) && !told.text().contains("setAcl"), "{}", told.text());
+    }
+}
