@@ -63,6 +63,19 @@ pub const HTTP_STREAM_MS: u64 = 3_600_000;
 /// Rows of a list in the console; it says how many there are beyond.
 pub const CONSOLE_ROWS: usize = 1000;
 
+/// Bytes of the paths in one list of the console or of `usage`; the list ends with the row that exceeds it. The tree
+/// stores a long ancestor once, but every row below it repeats it.
+pub const CONSOLE_LIST_BYTES: usize = 256 << 10;
+
+/// Characters of a path that a row of the console shows.
+pub const CONSOLE_PATH_CHARS: usize = 1024;
+
+/// Bytes of the links to a znode's ancestors. Each repeats the path so far, so their sum grows with its square.
+pub const CONSOLE_ANCESTOR_BYTES: usize = 4 << 10;
+
+/// Levels of JSON that the console indents. Deeper data is shown as it is, because every line repeats the indentation.
+pub const CONSOLE_JSON_DEPTH: usize = 16;
+
 /// Bytes of a znode's data that the console shows.
 pub const CONSOLE_DATA: usize = 8 << 10;
 
@@ -77,6 +90,9 @@ pub const SEARCH_STEP: usize = 1000;
 
 /// Znodes that it looks at, all in all.
 pub const SEARCH_ZNODES: usize = 1_000_000;
+
+/// Bytes of a path that count as one more znode of a search, because the search copies and hashes them.
+pub const SEARCH_BYTES_A_ZNODE: usize = 256;
 
 /// Parts of the tree that the console shows, and that one gets who does not say how many.
 pub const CONSOLE_USAGE: usize = 20;

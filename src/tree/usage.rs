@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use super::Tree;
 use super::node::ROOT;
 use super::size_index::SizeIndex;
-use crate::limits::{USAGE_STEP, USAGE_ZNODES};
+use crate::limits::{CONSOLE_LIST_BYTES, USAGE_STEP, USAGE_ZNODES};
 use crate::types::usage::{LargeZnode, LargeZnodes};
 use crate::types::{Subtree, Usage};
 
@@ -26,13 +26,22 @@ pub struct UsageScan {
     open: Vec<(String, usize)>,
     /// The largest ones so far, the largest first.
     largest: Vec<Subtree>,
+    /// Whether rows were dropped because their paths are too long.
+    is_shortened: bool,
     seen: usize,
 }
 
 impl UsageScan {
     /// Below `path`, so many levels deep; at most `most` of them.
     pub fn new(path: &str, depth: usize, most: usize) -> UsageScan {
-        UsageScan { depth, most, open: vec![(path.to_owned(), 0)], largest: Vec::new(), seen: 0 }
+        UsageScan {
+            depth,
+            most,
+            open: vec![(path.to_owned(), 0)],
+            largest: Vec::new(),
+            is_shortened: false,
+            seen: 0,
+        }
     }
 
     /// Looks at the next znodes; false at the end.
@@ -74,18 +83,34 @@ impl UsageScan {
         if at < self.most && self.largest.iter().all(|part| part.path != found.path) {
             self.largest.insert(at, found);
             self.largest.truncate(self.most);
+            let fitting = within_list_bytes(self.largest.iter(), |part| part.path.len()).count();
+            self.is_shortened |= fitting < self.largest.len();
+            self.largest.truncate(fitting);
         }
     }
 
     /// Did it end before it had seen everything?
     pub fn is_cut(&self) -> bool {
-        !self.open.is_empty()
+        self.is_shortened || !self.open.is_empty()
     }
 
     /// The largest parts, the largest first.
     pub fn largest(self) -> Vec<Subtree> {
         self.largest
     }
+}
+
+/// The first rows, up to and including the one whose path exceeds [`CONSOLE_LIST_BYTES`].
+fn within_list_bytes<T>(
+    rows: impl Iterator<Item = T>,
+    path_len: impl Fn(&T) -> usize,
+) -> impl Iterator<Item = T> {
+    let mut bytes = 0;
+    rows.take_while(move |row| {
+        let fits = bytes <= CONSOLE_LIST_BYTES;
+        bytes += path_len(row);
+        fits
+    })
 }
 
 /// The order of rows: by size, then by path.
@@ -142,7 +167,8 @@ impl Tree {
                 bytes: bytes(id),
                 children: store.children(id).len() as u64,
             };
-            let mut rows: Vec<LargeZnode> = index.largest().take(most).map(row).collect();
+            let rows = index.largest().take(most).map(row);
+            let mut rows: Vec<LargeZnode> = within_list_bytes(rows, |row| row.path.len()).collect();
             rows.sort_by_key(|row| Reverse(row.bytes));
             rows
         };

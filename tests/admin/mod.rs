@@ -9,6 +9,7 @@ mod bad;
 mod commands;
 mod console;
 mod cross_site;
+mod growth;
 pub mod http;
 mod identity;
 mod members;

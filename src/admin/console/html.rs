@@ -7,6 +7,7 @@
 
 use std::fmt::Write as _;
 
+use crate::limits::{CONSOLE_PATH_CHARS, HTTP_HEAD_BYTES};
 use crate::types::ServerRole;
 
 /// Text that may stand in an element or in a quoted attribute.
@@ -103,9 +104,7 @@ impl Cell {
     pub fn html(&self) -> String {
         match self {
             Cell::Text(text) | Cell::Number(text) => escape(text),
-            Cell::Znode { path, text } => {
-                format!("<a href=\"/console/tree?path={}\">{}</a>", encode(path), escape(text))
-            }
+            Cell::Znode { path, text } => znode_link(path, text),
             Cell::Link { target, text } => format!("<a href=\"{}\">{}</a>", escape(target), escape(text)),
             Cell::Left(ms) => format!("<span data-left=\"{ms}\">{}</span>", in_words(*ms)),
             Cell::State(good, text) => {
@@ -113,6 +112,18 @@ impl Cell {
             }
         }
     }
+}
+
+fn znode_link(path: &str, text: &str) -> String {
+    let text = match text.char_indices().nth(CONSOLE_PATH_CHARS) {
+        Some((end, _)) => escape(text.split_at(end).0) + "…",
+        None => escape(text),
+    };
+    if path.len() > HTTP_HEAD_BYTES {
+        // No request could follow the link.
+        return text;
+    }
+    format!("<a href=\"/console/tree?path={}\">{text}</a>", encode(path))
 }
 
 pub fn table(heads: &[&str], rows: &[Vec<Cell>]) -> String {

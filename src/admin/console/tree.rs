@@ -5,6 +5,7 @@
 //! * What the ACL does not let the caller see is not in [`Znode`]; this module decides nothing about rights.
 
 use super::html::{Cell, encode, escape, facts, heading, note, table};
+use crate::limits::{CONSOLE_ANCESTOR_BYTES, CONSOLE_JSON_DEPTH};
 use crate::types::decision::RecordsOfZnode;
 use crate::types::java::java_iso8601;
 use crate::types::{Acl, Stat, perms};
@@ -100,22 +101,32 @@ pub fn tree(path: &str, znode: &Znode, as_hex: bool, found: Option<&Search<'_>>)
     html
 }
 
+/// The path with links to its ancestors: to the first ones, as far as [`CONSOLE_ANCESTOR_BYTES`] go, and to its parent.
+fn breadcrumbs(path: &str) -> String {
+    let mut html = String::from("<a href=\"/console/tree?path=/\">/</a>");
+    let mut ancestor = String::new();
+    let mut linked_bytes = 0;
+    let names = || path.split('/').filter(|name| !name.is_empty());
+    let depth = names().count();
+    for (level, name) in names().enumerate() {
+        html.push_str(if level == 0 { " " } else { " / " });
+        ancestor.push('/');
+        ancestor.push_str(name);
+        linked_bytes += ancestor.len();
+        if linked_bytes <= CONSOLE_ANCESTOR_BYTES || level + 2 == depth {
+            html.push_str(&Cell::Znode { path: ancestor.clone(), text: name.to_owned() }.html());
+        } else {
+            html.push_str(&escape(name));
+        }
+    }
+    html
+}
+
 /// The way up, to any path, and the search below this one.
 fn form(path: &str, part: &str) -> String {
-    let mut crumbs = String::from("<p><a href=\"/console/tree?path=/\">/</a>");
-    let mut so_far = String::new();
-    for part in path.split('/').filter(|part| !part.is_empty()) {
-        let between = if so_far.is_empty() { "" } else { " /" };
-        so_far.push('/');
-        so_far.push_str(part);
-        crumbs.push_str(&format!(
-            "{between} <a href=\"/console/tree?path={}\">{}</a>",
-            encode(&so_far),
-            escape(part)
-        ));
-    }
+    let crumbs = breadcrumbs(path);
     format!(
-        "{crumbs}</p>\n<form action=\"/console/tree\" method=\"get\"><input name=\"path\" value=\"{0}\" \
+        "<p>{crumbs}</p>\n<form action=\"/console/tree\" method=\"get\"><input name=\"path\" value=\"{0}\" \
          aria-label=\"Path\"><button>Go</button></form>\n<form action=\"/console/tree\" method=\"get\">\
          <input type=\"hidden\" name=\"path\" value=\"{0}\"><input name=\"find\" value=\"{1}\" \
          placeholder=\"part of a name\" aria-label=\"Part of a name\"><button>Find below</button></form>\n",
@@ -151,7 +162,8 @@ fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> Stri
     html
 }
 
-/// JSON with a line for each value, every token as it was written; `None` for any other text.
+/// JSON with a line for each value, every token as it was written; `None` for any other text, and for JSON that
+/// is nested too deeply.
 fn indented(text: &str) -> Option<String> {
     let text = text.trim();
     if !text.starts_with(['{', '[']) || serde_json::from_str::<serde::de::IgnoredAny>(text).is_err() {
@@ -178,6 +190,9 @@ fn indented(text: &str) -> Option<String> {
                 while chars.next_if(|c| c.is_whitespace()).is_some() {}
                 if !matches!(chars.peek(), Some('}' | ']')) {
                     depth += 1;
+                    if depth > CONSOLE_JSON_DEPTH {
+                        return None;
+                    }
                     line(&mut out, depth);
                 } else {
                     out.extend(chars.next());
@@ -312,6 +327,18 @@ mod tests {
         assert_eq!(indented(text).as_deref(), Some(lines));
         assert!(data_html("/a", Some(b"12"), 2, false).contains("<pre>12</pre>"));
         assert!(data_html("/a", Some(b"{}"), 2, true).contains("00000000  7b 7d"));
+    }
+
+    #[test]
+    fn a_deep_path_links_its_first_ancestors_and_its_parent() {
+        assert_eq!(breadcrumbs("/a/b/c").matches("<a ").count(), 4);
+        let parent = "/a".repeat(1000);
+        let html = breadcrumbs(&format!("{parent}/b"));
+        assert!(
+            html.contains("path=/a/a\"") && html.ends_with(&format!("path={parent}\">a</a> / b")),
+            "{html}"
+        );
+        assert!(html.len() < 10 * parent.len(), "{}", html.len());
     }
 
     #[test]

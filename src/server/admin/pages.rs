@@ -26,7 +26,7 @@ use crate::admin::{AdminSource as _, Item, SessionsStatus, Source as _};
 use crate::audit::records::of_znode;
 use crate::auth::rules::{AdminRole, Rule, SEES_HASHES, rule};
 use crate::auth::{Caller, Identities, Providers, any_of, masked};
-use crate::limits::{CONSOLE_DATA, CONSOLE_ROWS, CONSOLE_USAGE};
+use crate::limits::{CONSOLE_DATA, CONSOLE_LIST_BYTES, CONSOLE_ROWS, CONSOLE_USAGE};
 use crate::net::http::{HttpRequest, Method, Reply, StatusCode, header};
 use crate::os::clock;
 use crate::proto::OpCode;
@@ -247,10 +247,16 @@ fn of_sessions(source: &LiveSource<'_>, shared: Option<&Arc<Shared>>, looker: &L
 
 fn of_watches(source: &LiveSource<'_>) -> String {
     let mut lines: Vec<WatchLine> = Vec::new();
+    let mut bytes = 0;
     source.watches_by_path(&mut |item| {
         match item {
-            Item::Path(_) if lines.len() == CONSOLE_ROWS => return ControlFlow::Break(()),
-            Item::Path(path) => lines.push(WatchLine { path: path.to_owned(), sessions: 0 }),
+            Item::Path(_) if lines.len() == CONSOLE_ROWS || bytes > CONSOLE_LIST_BYTES => {
+                return ControlFlow::Break(());
+            }
+            Item::Path(path) => {
+                bytes += path.len();
+                lines.push(WatchLine { path: path.to_owned(), sessions: 0 });
+            }
             Item::Session(SessionId(_)) => {
                 if let Some(line) = lines.last_mut() {
                     line.sessions += 1;
@@ -308,7 +314,16 @@ fn znode(path: &str, shared: Option<&Arc<Shared>>, looker: &Looker<'_>) -> Znode
     if !may(acl, OpCode::GetData) || !may(acl, OpCode::GetChildren2) {
         return Znode::Forbidden { acl: told };
     }
-    let mut children: Vec<String> = node.children().take(CONSOLE_ROWS).map(str::to_owned).collect();
+    let mut children = Vec::new();
+    let mut bytes = 0;
+    for name in node.children().take(CONSOLE_ROWS) {
+        children.push(name.to_owned());
+        // The link of each child has the whole path.
+        bytes += path.len() + name.len();
+        if bytes > CONSOLE_LIST_BYTES {
+            break;
+        }
+    }
     let data = node.data().map(|data| data.get(..CONSOLE_DATA).unwrap_or(data).to_vec());
     let stat = node.stat();
     drop(store);

@@ -3,10 +3,11 @@
 //! # Invariants
 //!
 //! * Nothing is told that a client with the same identity could not list.
-//! * The tree is held for [`SEARCH_STEP`] znodes at a time, and at most [`SEARCH_ZNODES`] are looked at.
+//! * The tree is held for [`SEARCH_STEP`] znodes at a time, and at most [`SEARCH_ZNODES`] are looked at. A long path
+//!   counts as several znodes, so the work is bounded whatever the names are.
 
 use crate::auth::{Caller, any_of};
-use crate::limits::{CONSOLE_ROWS, SEARCH_STEP, SEARCH_ZNODES};
+use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_ROWS, SEARCH_BYTES_A_ZNODE, SEARCH_STEP, SEARCH_ZNODES};
 use crate::replica::Shared;
 use crate::types::perms;
 
@@ -24,32 +25,41 @@ pub fn search(shared: &Shared, caller: Caller<'_>, path: &str, part: &str) -> Fo
     let part = part.to_lowercase();
     // Znodes whose children are to be looked at, and how many of those were.
     let mut open = vec![(if path == "/" { String::new() } else { path.to_owned() }, 0)];
-    let (mut paths, mut looked) = (Vec::new(), 0);
+    let mut paths = Vec::new();
+    let mut found_bytes = 0;
+    let mut looked = 0;
     while looked < SEARCH_ZNODES
         && paths.len() < CONSOLE_ROWS
-        && let Some((parent, at)) = open.pop()
+        && found_bytes <= CONSOLE_LIST_BYTES
+        && let Some((parent, mut at)) = open.pop()
     {
-        looked += 1;
+        looked += 1 + parent.len() / SEARCH_BYTES_A_ZNODE;
         let store = shared.store();
         let name = if parent.is_empty() { "/" } else { &parent };
         let Some(node) = store.tree.get(name).filter(|node| any_of(node.acl(), perms::READ, caller)) else {
             continue;
         };
         let mut parents = Vec::new();
-        for child in node.children_from(at).take(SEARCH_STEP) {
-            looked += 1;
-            let path = || format!("{parent}/{}", child.name());
+        let step_end = looked + SEARCH_STEP;
+        for child in node.children_from(at) {
+            at += 1;
+            let path = format!("{parent}/{}", child.name());
+            looked += 1 + path.len() / SEARCH_BYTES_A_ZNODE;
             if child.name().to_lowercase().contains(&part) {
-                paths.push(path());
+                found_bytes += path.len();
+                paths.push(path.clone());
             }
             if child.child_count() > 0 {
-                parents.push((path(), 0));
+                parents.push((path, 0));
+            }
+            if looked >= step_end {
+                break;
             }
         }
-        let has_more = node.child_count() > at + SEARCH_STEP;
+        let has_more = node.child_count() > at;
         drop(store);
         if has_more {
-            open.push((parent, at + SEARCH_STEP));
+            open.push((parent, at));
         }
         open.append(&mut parents);
     }
