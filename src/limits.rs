@@ -276,6 +276,13 @@ pub const STORAGE_READ_BUFFER: usize = 1 << 20;
 /// that claims more is damaged.
 pub const SNAPSHOT_RECORD_BYTES: usize = 1 << 30;
 
+/// A compressed snapshot that unpacks to more than this many times its size, plus [`SNAPSHOT_UNVERIFIED_BYTES`], is
+/// verified in constant memory before more of it is loaded. That unpacks it twice, so usual ratios stay below this one.
+pub const SNAPSHOT_UNVERIFIED_RATIO: u64 = 32;
+
+/// See [`SNAPSHOT_UNVERIFIED_RATIO`].
+pub const SNAPSHOT_UNVERIFIED_BYTES: u64 = 4 << 20;
+
 /// Bytes of a snapshot that are collected before they are written.
 pub const SNAPSHOT_WRITE_BUFFER: usize = 256 << 10;
 

@@ -17,8 +17,8 @@ use crate::tree::{Changes, NodeView, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{self, Record, SubTxn, Txn, kind};
 use crate::types::{Acl, Zxid};
-use std::collections::{HashMap, HashSet};
-use std::ops::ControlFlow;
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::{Bound, ControlFlow};
 
 /// Where a state begins and ends.
 #[derive(Clone, Debug)]
@@ -206,7 +206,8 @@ impl<W: Wanted> SnapshotVisitor for Load<'_, W> {
 /// The znodes that the transactions of a base touch, with all of their ancestors.
 #[derive(Default)]
 pub struct Touched {
-    paths: HashSet<String>,
+    /// Ancestors are not stored, because their bytes grow with the square of a path's depth.
+    paths: BTreeSet<String>,
     /// Sessions that ended without a whole list of their znodes (logs of 3.5 and older, very many znodes).
     ended: HashSet<i64>,
 }
@@ -256,19 +257,23 @@ impl Touched {
     }
 
     fn add(&mut self, path: &str) {
-        let mut path = path;
-        while !self.paths.contains(path) {
+        if !self.paths.contains(path) {
             self.paths.insert(path.to_owned());
-            match path.rfind('/') {
-                Some(0) | None => path = "/",
-                Some(at) => path = path.get(..at).unwrap_or("/"),
-            }
         }
     }
 
-    /// Is the znode among them?
+    /// Whether the znode is touched, or is an ancestor of one that is.
     pub fn has(&self, path: &str) -> bool {
-        self.paths.contains(path)
+        if self.paths.contains(path) {
+            return true;
+        }
+        if path.is_empty() {
+            return false;
+        }
+        let prefix = format!("{path}/");
+        let mut from_prefix =
+            self.paths.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+        from_prefix.next().is_some_and(|touched| touched.starts_with(&prefix))
     }
 }
 

@@ -10,6 +10,7 @@ mod archives;
 mod backup;
 mod files;
 mod golden;
+mod growth;
 mod operators;
 mod released;
 mod self_repair;

@@ -13,6 +13,7 @@ pub mod format;
 pub mod index;
 pub mod iter;
 pub mod position;
+mod range_sum;
 pub mod read;
 pub mod tail;
 pub mod write;

@@ -3,10 +3,11 @@
 //!
 //! # Invariants
 //!
-//! * Looking costs one pass over the rest of the file, whatever is in it: zeros are skipped by
+//! * The cost is proportional to the rest of the file, whatever is in it: zeros are skipped by
 //!   the page, a record is believed only with its checksum.
 
-use super::format::{self, FRAME_HEAD, Parsed, entry_kind, entry_zxid};
+use super::format::{self, FRAME_HEAD, entry_kind, entry_zxid};
+use super::range_sum::RangeSums;
 use super::read::SegmentReader;
 use crate::disk::DiskFile;
 use crate::limits::{LOG_BATCH_BYTES, LOG_ENTRY_MIN_BYTES, STORAGE_READ_BUFFER};
@@ -39,6 +40,7 @@ pub fn look_behind<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid
     let mut at = from;
     let rest = usize::try_from(reader.len().saturating_sub(from)).unwrap_or(usize::MAX);
     let mut window = vec![0; STORAGE_READ_BUFFER.min(rest)];
+    let mut sums = RangeSums::new(reader.file(), from);
     while at < reader.len() {
         let n = read(reader, &mut window, at)?;
         let Some(bytes) = window.get(..n).filter(|b| !b.is_empty()) else { break };
@@ -46,7 +48,7 @@ pub fn look_behind<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid
         let dirty = bytes.chunks(4096).any(|c| c.iter().fold(0, |a, b| a | b) != 0);
         found.dirty |= dirty;
         if dirty {
-            search(reader, bytes, at, from, last, &mut found)?;
+            search(reader, &mut sums, bytes, at, from, last, &mut found)?;
             if found.far.is_some() {
                 break;
             }
@@ -69,13 +71,13 @@ fn read<F: DiskFile>(reader: &SegmentReader<F>, into: &mut [u8], at: u64) -> Res
 /// Tries every position of a window at which a frame could begin.
 fn search<F: DiskFile>(
     reader: &SegmentReader<F>,
+    sums: &mut RangeSums<'_, F>,
     bytes: &[u8],
     at: u64,
     from: u64,
     last: Zxid,
     found: &mut Behind,
 ) -> Result<()> {
-    let mut record = Vec::new();
     let mut skip_to = 0;
     for (i, head) in bytes.windows(FRAME_HEAD).enumerate() {
         if i < skip_to || !plausible(head) {
@@ -86,7 +88,7 @@ fn search<F: DiskFile>(
         if found.first.is_some() && !far {
             continue;
         }
-        let Some((zxid, len)) = whole(reader, offset, head, &mut record)? else { continue };
+        let Some((zxid, len)) = whole(reader, sums, offset, head)? else { continue };
         if zxid <= last {
             continue;
         }
@@ -113,9 +115,9 @@ fn plausible(head: &[u8]) -> bool {
 /// Zxid and length of the record at `offset`, if a whole one begins there.
 fn whole<F: DiskFile>(
     reader: &SegmentReader<F>,
+    sums: &mut RangeSums<'_, F>,
     offset: u64,
     head: &[u8],
-    record: &mut Vec<u8>,
 ) -> Result<Option<(Zxid, usize)>> {
     let length = head.get(8..12).and_then(|l| l.try_into().ok()).map_or(0, u32::from_be_bytes) as usize;
     let total = length + format::FRAME;
@@ -129,15 +131,16 @@ fn whole<F: DiskFile>(
     if end[0] != format::END {
         return Ok(None);
     }
-    record.resize(total, 0);
-    let n = read(reader, record, offset)?;
-    record.truncate(n);
-    match format::parse(record, left) {
-        Parsed::Record(_, entry) if entry_kind(entry).is_some_and(|k| (-11..=21).contains(&k)) => {
-            Ok(entry_zxid(entry).map(|z| (z, total)))
-        }
-        _ => Ok(None),
+    let entry_at = offset + FRAME_HEAD as u64;
+    let mut entry = [0; LOG_ENTRY_MIN_BYTES];
+    read(reader, &mut entry, entry_at)?;
+    if !entry_kind(&entry).is_some_and(|k| (-11..=21).contains(&k)) {
+        return Ok(None);
     }
+    let sum = sums.of(entry_at, length as u64);
+    let sum = sum.map_err(|e| StorageError::io("cannot read", reader.path(), &e).at(entry_at))?;
+    let is_whole = head.starts_with(&u64::from(sum).to_be_bytes());
+    Ok(entry_zxid(&entry).filter(|_| is_whole).map(|zxid| (zxid, total)))
 }
 
 #[cfg(test)]

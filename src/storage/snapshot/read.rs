@@ -4,20 +4,31 @@
 //!
 //! * Memory is bounded by the largest record that is really there, never by a length that the
 //!   file merely claims.
+//! * In a compressed file a few bytes can make a claim come true. So once a file has unpacked to far more than its
+//!   size, its structure and checksum are verified in constant memory before any more of it is kept.
 //! * Every seal that is present is verified; bytes behind the last one are damage.
 
 use super::unpack::Unpacker;
 use super::{MAGIC, SEAL, VERSION, ZxidDigest};
 use crate::disk::{Disk, DiskFile};
 use crate::jute::Reader;
-use crate::limits::{SNAPSHOT_RECORD_BYTES, STORAGE_READ_BUFFER};
+use crate::limits::{
+    SNAPSHOT_RECORD_BYTES, SNAPSHOT_UNVERIFIED_BYTES, SNAPSHOT_UNVERIFIED_RATIO, STORAGE_READ_BUFFER,
+};
 use crate::storage::error::{Result, StorageError};
 use crate::storage::names::SnapshotFile;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode, decode_acl, decode_node, decode_session};
 use crate::types::{Zxid, mutant};
 use simd_adler32::Adler32;
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::PathBuf;
+
+/// A session's id and time-out.
+const SESSION_BYTES: usize = 8 + 4;
+
+/// The id of a node's ACL and its stat, which follow its data.
+const NODE_TAIL_BYTES: usize = 8 + 60;
 
 /// Is handed the records of a snapshot. An error text is blamed on the file.
 pub trait SnapshotVisitor {
@@ -48,28 +59,12 @@ pub fn read_snapshot<D: Disk, V: SnapshotVisitor>(
     snapshot: &SnapshotFile,
     visitor: &mut V,
 ) -> Result<SnapshotInfo> {
-    let path = &snapshot.path;
-    let io = |e: std::io::Error| StorageError::io("cannot read", path, &e);
-    let file = disk.open_read(path).map_err(io)?;
-    // A file that is shorter than the buffer needs none of its size.
-    let step =
-        usize::try_from(file.len().map_err(io)?).unwrap_or(usize::MAX).clamp(4096, STORAGE_READ_BUFFER);
-    let source = Unpacker::new(file, snapshot.compression).map_err(io)?;
-    let mut w = Window {
-        source,
-        path: path.clone(),
-        step,
-        buf: Vec::new(),
-        at: 0,
-        summed: 0,
-        sum: Adler32::new(),
-        before: 0,
-        ended: false,
-    };
+    let verify = || skim(disk, snapshot);
+    let mut w = open(disk, snapshot, Some(&verify))?;
     header(&mut w)?;
     let sessions = sessions(&mut w)?;
     let acls = acls(&mut w)?;
-    let told = |w: &Window<_>, e: String| w.damage(e);
+    let told = |w: &Window<'_, _>, e: String| w.damage(e);
     visitor.head(SnapshotHead { sessions, acls }).map_err(|e| told(&w, e))?;
     let mut nodes = 0;
     while let Some(len) = w.node_len()? {
@@ -86,7 +81,55 @@ pub fn read_snapshot<D: Disk, V: SnapshotVisitor>(
     Ok(SnapshotInfo { zxid: snapshot.zxid, digest, last_zxid, nodes, bytes: w.before + w.at as u64 })
 }
 
-fn header<R: Read>(w: &mut Window<R>) -> Result<()> {
+fn open<'a, D: Disk>(
+    disk: &D,
+    snapshot: &SnapshotFile,
+    verify: Option<&'a dyn Fn() -> Result<()>>,
+) -> Result<Window<'a, Unpacker<D::File>>> {
+    let path = &snapshot.path;
+    let io = |e: std::io::Error| StorageError::io("cannot read", path, &e);
+    let file = disk.open_read(path).map_err(io)?;
+    let len = file.len().map_err(io)?;
+    Ok(Window {
+        source: Unpacker::new(file, snapshot.compression).map_err(io)?,
+        path: path.clone(),
+        // A file that is shorter than the buffer needs none of its size.
+        step: usize::try_from(len).unwrap_or(usize::MAX).clamp(4096, STORAGE_READ_BUFFER),
+        buf: Vec::new(),
+        at: 0,
+        summed: 0,
+        sum: Adler32::new(),
+        before: 0,
+        ended: false,
+        verify,
+        verify_at: len.saturating_mul(SNAPSHOT_UNVERIFIED_RATIO).saturating_add(SNAPSHOT_UNVERIFIED_BYTES),
+    })
+}
+
+/// Follows the counts and lengths of a snapshot to its first checksum, and keeps nothing.
+fn skim<D: Disk>(disk: &D, snapshot: &SnapshotFile) -> Result<()> {
+    let mut w = open(disk, snapshot, None)?;
+    header(&mut w)?;
+    let sessions = w.count()?;
+    w.skip(sessions.saturating_mul(SESSION_BYTES))?;
+    for _ in 0..w.count()? {
+        w.skip(size_of::<i64>())?; // the id of the list
+        for _ in 0..w.count()? {
+            w.skip(size_of::<i32>())?; // permissions
+            w.skip_buffer()?; // scheme
+            w.skip_buffer()?; // id
+        }
+    }
+    while !w.is_at_end_mark()? {
+        w.skip_buffer()?; // path
+        w.skip_buffer()?; // data
+        w.skip(NODE_TAIL_BYTES)?;
+    }
+    w.advance(SEAL.len());
+    w.seal()
+}
+
+fn header<R: Read>(w: &mut Window<'_, R>) -> Result<()> {
     let head = *w.array::<16>()?;
     if !head.starts_with(&MAGIC) {
         return Err(w.damage("the file is no snapshot: wrong magic"));
@@ -101,11 +144,17 @@ fn header<R: Read>(w: &mut Window<R>) -> Result<()> {
     Ok(())
 }
 
-fn sessions<R: Read>(w: &mut Window<R>) -> Result<Vec<(i64, i32)>> {
+fn sessions<R: Read>(w: &mut Window<'_, R>) -> Result<Vec<(i64, i32)>> {
     let mut all = Vec::new();
+    let mut ids = BTreeSet::new();
     for _ in 0..w.count()? {
-        let bytes = *w.array::<12>()?;
-        all.push(decode_session(&mut Reader::new(&bytes)).map_err(|e| w.damage(e.to_string()))?);
+        let bytes = *w.array::<SESSION_BYTES>()?;
+        let (id, timeout) = decode_session(&mut Reader::new(&bytes)).map_err(|e| w.damage(e.to_string()))?;
+        // Both tables are written from maps. Repetition is what would let a small file fill the memory.
+        if !ids.insert(id) {
+            return Err(w.damage(format!("session {id:#x} appears twice")));
+        }
+        all.push((id, timeout));
         w.advance(bytes.len());
     }
     Ok(all)
@@ -113,18 +162,23 @@ fn sessions<R: Read>(w: &mut Window<R>) -> Result<Vec<(i64, i32)>> {
 
 type Acls = Vec<(i64, Vec<crate::types::Acl>)>;
 
-fn acls<R: Read>(w: &mut Window<R>) -> Result<Acls> {
+fn acls<R: Read>(w: &mut Window<'_, R>) -> Result<Acls> {
     let mut all = Vec::new();
+    let mut ids = BTreeSet::new();
     for _ in 0..w.count()? {
         let len = w.acl_len()?;
-        all.push(decode_acl(&mut Reader::new(w.bytes(len))).map_err(|e| w.damage(e.to_string()))?);
+        let (id, list) = decode_acl(&mut Reader::new(w.bytes(len))).map_err(|e| w.damage(e.to_string()))?;
+        if !ids.insert(id) {
+            return Err(w.damage(format!("ACL {id} appears twice")));
+        }
+        all.push((id, list));
         w.advance(len);
     }
     Ok(all)
 }
 
 /// Which trailers there are follows from how many bytes are left: each may be missing.
-fn trailers<R: Read>(w: &mut Window<R>) -> Result<(Option<ZxidDigest>, Option<Zxid>)> {
+fn trailers<R: Read>(w: &mut Window<'_, R>) -> Result<(Option<ZxidDigest>, Option<Zxid>)> {
     const DIGEST: usize = 20 + 8 + SEAL.len();
     const ZXID: usize = 8 + 8 + SEAL.len();
     w.ensure(DIGEST + ZXID + 1)?;
@@ -144,7 +198,7 @@ fn trailers<R: Read>(w: &mut Window<R>) -> Result<(Option<ZxidDigest>, Option<Zx
     Ok((digest, zxid))
 }
 
-fn digest<R: Read>(w: &mut Window<R>) -> Result<ZxidDigest> {
+fn digest<R: Read>(w: &mut Window<'_, R>) -> Result<ZxidDigest> {
     let bytes = *w.array::<20>()?;
     let mut r = Reader::new(&bytes);
     let fields = r.i64().and_then(|zxid| Ok((zxid, r.i32()?, r.i64()?)));
@@ -155,7 +209,7 @@ fn digest<R: Read>(w: &mut Window<R>) -> Result<ZxidDigest> {
 }
 
 /// A moving window over the uncompressed bytes.
-struct Window<R> {
+struct Window<'a, R> {
     source: R,
     path: PathBuf,
     /// Bytes of one read.
@@ -169,9 +223,12 @@ struct Window<R> {
     /// Bytes that have left `buf`.
     before: u64,
     ended: bool,
+    /// Verifies the whole file. It is called once, when more than `verify_at` bytes have been unpacked.
+    verify: Option<&'a dyn Fn() -> Result<()>>,
+    verify_at: u64,
 }
 
-impl<R: Read> Window<R> {
+impl<R: Read> Window<'_, R> {
     fn damage(&self, what: impl Into<String>) -> StorageError {
         StorageError::damage(&self.path, self.before + self.at as u64, None, what)
     }
@@ -204,6 +261,11 @@ impl<R: Read> Window<R> {
             self.at = 0;
             self.summed = 0;
             let have = self.buf.len();
+            if self.before + have as u64 > self.verify_at
+                && let Some(verify) = self.verify.take()
+            {
+                verify()?;
+            }
             self.buf.resize(have + self.step, 0);
             let got = self.source.read(self.buf.get_mut(have..).unwrap_or(&mut []));
             self.buf.truncate(have + *got.as_ref().unwrap_or(&0));
@@ -272,17 +334,35 @@ impl<R: Read> Window<R> {
         Ok(len)
     }
 
+    /// Consumes `n` bytes without holding them all at once.
+    fn skip(&mut self, mut n: usize) -> Result<()> {
+        while n > 0 {
+            self.need(1)?;
+            let part = n.min(self.left());
+            self.advance(part);
+            n -= part;
+        }
+        Ok(())
+    }
+
+    /// Consumes a length and that many bytes.
+    fn skip_buffer(&mut self) -> Result<()> {
+        let len = self.count()?;
+        self.skip(len)
+    }
+
+    fn is_at_end_mark(&mut self) -> Result<bool> {
+        Ok(self.length_at(0)? == 1 && *self.array()? == SEAL)
+    }
+
     /// Bytes of the node that begins here, all of them in the window; `None` at the end mark.
     fn node_len(&mut self) -> Result<Option<usize>> {
-        let path = self.length_at(0)?;
-        if path == 1 {
-            self.need(SEAL.len())?;
-            if self.bytes(SEAL.len()) == SEAL {
-                return Ok(None);
-            }
+        if self.is_at_end_mark()? {
+            return Ok(None);
         }
+        let path = self.length_at(0)?;
         let data = self.length_at(4 + path)?;
-        let len = 4 + path + 4 + data + 8 + 60;
+        let len = 4 + path + 4 + data + NODE_TAIL_BYTES;
         self.need(len)?;
         Ok(Some(len))
     }
