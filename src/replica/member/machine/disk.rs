@@ -13,21 +13,6 @@ use crate::zab::Proposal;
 use crate::zab::leader::LeaderInput;
 use crate::zab::learner::LearnerInput;
 
-/// The condition of the storage, as the disk last reported it.
-#[derive(Debug)]
-pub(super) struct StorageHealth {
-    state: StorageState,
-    /// This member has tried to hand the leadership over since the disk became nearly full. It tries only once: if it is
-    /// elected again, the others are no better off, and further attempts would only cause more elections.
-    has_tried_hand_over: bool,
-}
-
-impl StorageHealth {
-    pub fn new() -> StorageHealth {
-        StorageHealth { state: StorageState::Good, has_tried_hand_over: false }
-    }
-}
-
 impl Member {
     pub(super) fn handle_disk(&mut self, done: DiskDone, now: Now) {
         match done {

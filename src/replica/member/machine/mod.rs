@@ -21,12 +21,11 @@ use super::second_site::SecondSite;
 use super::status::MemberStatus;
 use super::transfer::TransferRequest;
 use crate::peer::{Notification, Packet, PeerState};
-use crate::replica::{Conn, DiskOp, Node, Observe, Request, Shared};
+use crate::replica::{Conn, DiskOp, Node, Observe, Request, Shared, StorageState};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
 use crate::zab::election::ElectionOutput;
 use crate::zab::sites::{SiteStatus, Sites};
 use crate::zab::{Election, Membership, Promises, Window};
-use disk::StorageHealth;
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -34,6 +33,21 @@ enum Phase {
     Electing(Box<Electing>),
     Leading(Box<Leading>),
     Learning(Box<Learning>),
+}
+
+/// The condition of the storage, as the disk last reported it.
+#[derive(Debug)]
+struct StorageHealth {
+    state: StorageState,
+    /// This member has tried to hand the leadership over since the disk became nearly full. It tries only once: if it is
+    /// elected again, the others are no better off, and further attempts would only cause more elections.
+    has_tried_hand_over: bool,
+}
+
+impl StorageHealth {
+    fn new() -> StorageHealth {
+        StorageHealth { state: StorageState::Good, has_tried_hand_over: false }
+    }
 }
 
 /// One member of an ensemble.
