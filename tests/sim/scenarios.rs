@@ -426,7 +426,7 @@ pub const ALL: &[Scenario] = &[
         .shaped(long_multi),
     row("a multi-read is answered in one step", "long-read-at-once", &["I15"], 0).shaped(large_tables),
     row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 6).shaped(small_steps),
-    row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 32).shaped(two_sites),
+    row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
     row("a lone survivor lets its lost site vote again", "survivor-confirms", &["I3"], 0)
         .shaped(lone_survivor),
     row("a promotion that failed takes effect later", "failed-promotion-lingers", &["I3"], 0)

@@ -179,7 +179,8 @@ impl Sites {
         // A member that has not heard of a new generation yet is alive all the same.
         let heard: BTreeSet<ServerId> = self.members.keys().copied().chain([me]).collect();
         let is_backed = self.active().holds(&heard) || self.floor_by_standby().is_some();
-        if self.active().votes(me) && !is_backed && !mutant::on("survivor-confirms") {
+        let is_kept = mutant::on("survivor-confirms") || mutant::on("old-site-wins");
+        if self.active().votes(me) && !is_backed && !is_kept {
             self.floor = None;
         }
     }
