@@ -188,7 +188,10 @@ PROVIDED_OLD="commons-cli:commons-cli:1.5.0 org.slf4j:slf4j-reload4j:1.7.36 io.d
     org.eclipse.jetty:jetty-server:9.4.58.v20250814 org.eclipse.jetty:jetty-servlet:9.4.58.v20250814
     com.fasterxml.jackson.core:jackson-databind:2.15.2"
 java_peers() {
-    # The Prometheus provider of 3.9.5 is not in the repository; 3.9.4's is the same code.
+    # The Prometheus provider of 3.9.6 is not in the repository; 3.9.4's exports the same metrics.
+    java_set zookeeper-3.9.6 org.apache.zookeeper:zookeeper:3.9.6 $PROVIDED org.jline:jline:3.25.1 \
+        '!org.apache.zookeeper:zookeeper-prometheus-metrics:3.9.4'
+    # The scripts in tests/wire/record made the recordings in tests/data with this release.
     java_set zookeeper-3.9.5 org.apache.zookeeper:zookeeper:3.9.5 $PROVIDED org.jline:jline:3.25.1 \
         '!org.apache.zookeeper:zookeeper-prometheus-metrics:3.9.4'
     java_set zookeeper-3.8.6 org.apache.zookeeper:zookeeper:3.8.6 $PROVIDED jline:jline:2.14.6

@@ -162,6 +162,7 @@ fn spec(dir: &Dir) -> Spec {
         .cfg("authProvider.2=org.apache.zookeeper.server.auth.X509AuthenticationProvider")
         .cfg("extendedTypesEnabled=true")
         .flag(&format!("-Djava.security.auth.login.config={}", jaas.display()))
+        .flag("-Dzookeeper.fips-mode=false")
         .flag("-Dzookeeper.extendedTypesEnabled=true")
         .flag("-Dznode.container.checkIntervalMs=600000000")
         .flag(&format!("-Dzookeeper.DigestAuthenticationProvider.superDigest={}", digest(SUPER)))
@@ -193,8 +194,8 @@ fn against(kind: Kind) {
 
 #[test]
 fn java_decides_as_the_model_does() {
-    need!("zookeeper-3.9.5", java::classpath(Kind::Java395));
-    against(Kind::Java395);
+    need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
+    against(Kind::Java396);
 }
 
 #[test]

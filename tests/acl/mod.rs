@@ -2,7 +2,7 @@
 //!
 //! Sessions with several identities each (addresses, digests, SASL logins, certificates, super users) send random
 //! requests of every op code, alone and as parts of multis, to znodes with random ACLs; codes, masked lists, parts and
-//! the events that watchers are told must be the model's. The model in turn is held against Java ZooKeeper 3.9.5.
+//! the events that watchers are told must be the model's. The model in turn is held against Java ZooKeeper 3.9.6.
 //!
 //! * `OXKEEPER_ACL_DECISIONS`: how many (default: 1,000,000)
 //! * `OXKEEPER_ACL_SEED`: replay the history of one seed

@@ -108,7 +108,7 @@ pub fn compared() -> impl Iterator<Item = Command> {
 
 #[test]
 fn every_command_answers_with_javas_fields() {
-    let (java, java_port) = need!("admin: Java's commands", start(Kind::Java395, Spec::new()));
+    let (java, java_port) = need!("admin: Java's commands", start(Kind::Java396, Spec::new()));
     let (ox, ox_port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     let _sessions = [liven_up(&java.address()), liven_up(&ox.address())];
     let mut found = Vec::new();

@@ -52,7 +52,7 @@ pub fn by_state(ports: &[u16]) -> Vec<(String, u16)> {
 
 #[test]
 fn leader_follower_and_observer_answer_with_javas_fields() {
-    let (java, java_ports) = need!("admin: Java's members", group(Kind::Java395));
+    let (java, java_ports) = need!("admin: Java's members", group(Kind::Java396));
     let (ox, ox_ports) = group(Kind::Oxkeeper).expect("Oxkeeper");
     let _sessions: Vec<_> = [&java, &ox]
         .iter()

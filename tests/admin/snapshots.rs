@@ -52,7 +52,7 @@ fn the_super_digest_is_that_of_the_password() {
 
 #[test]
 fn a_snapshot_has_javas_headers_and_restores_on_either_kind() {
-    let (java, java_port) = need!("admin: Java's snapshot", start(Kind::Java395, spec()));
+    let (java, java_port) = need!("admin: Java's snapshot", start(Kind::Java396, spec()));
     let (mut ox, ox_port) = start(Kind::Oxkeeper, spec()).expect("Oxkeeper");
     for server in [&java, &ox] {
         let session = session(server);

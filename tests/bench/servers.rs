@@ -86,10 +86,10 @@ impl Programs {
         let cache = std::env::var_os("OXKEEPER_CACHE")
             .map(PathBuf::from)
             .or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache/oxkeeper")));
-        let jars = cache.map(|c| c.join("java/zookeeper-3.9.5")).filter(|d| d.is_dir());
+        let jars = cache.map(|c| c.join("java/zookeeper-3.9.6")).filter(|d| d.is_dir());
         let debian = Path::new("/usr/share/java/zookeeper.jar");
         let (class_path, java_version) = match jars {
-            Some(dir) => (format!("{}/*", dir.display()), "Apache ZooKeeper 3.9.5".to_string()),
+            Some(dir) => (format!("{}/*", dir.display()), "Apache ZooKeeper 3.9.6".to_string()),
             None if debian.is_file() => {
                 (debian.display().to_string(), "Apache ZooKeeper 3.8.0 (Debian)".to_string())
             }

@@ -120,11 +120,11 @@ fn session(kind: Kind, client: &Path, script: &str) -> Transcript {
 fn every_command_of_the_c_client_prints_the_same() {
     let part = "C client";
     let client = need!(part, cache::c_client());
-    need!(part, java::classpath(Kind::Java395));
+    need!(part, java::classpath(Kind::Java396));
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/c_client/commands.txt");
     let script = fs::read_to_string(path).expect("the script is in the repository");
     let (control, ours) = thread::scope(|scope| {
-        let control = scope.spawn(|| session(Kind::Java395, &client, &script));
+        let control = scope.spawn(|| session(Kind::Java396, &client, &script));
         let ours = session(crate::clients::OURS, &client, &script);
         (control.join().expect("the control ran"), ours)
     });

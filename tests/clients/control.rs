@@ -49,7 +49,7 @@ pub fn beside_java<T: Recorded>(name: &str, run: impl Fn(Kind) -> T + Sync) -> (
         return (T::read(&text), run(crate::clients::OURS));
     }
     let (control, ours) = thread::scope(|scope| {
-        let control = scope.spawn(|| run(Kind::Java395));
+        let control = scope.spawn(|| run(Kind::Java396));
         let ours = run(crate::clients::OURS);
         (control.join().expect("the control ran"), ours)
     });

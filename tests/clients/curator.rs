@@ -1,6 +1,6 @@
 //! Curator's own upstream tests, unchanged, against a server of each kind.
 //!
-//! As the control they run as Curator runs them, with ZooKeeper 3.9.5 in the test's own process. Against
+//! As the control they run as Curator runs them, with ZooKeeper 3.9.6 in the test's own process. Against
 //! Oxkeeper a class of the same name stands in for Curator's server and starts the binary
 //! (`tests/clients/curator/external`).
 //!
@@ -34,10 +34,10 @@ struct Suite {
 impl Suite {
     /// Finds the jars and compiles the runner and the stand-in.
     fn prepare() -> Result<Self, String> {
-        let server = cache::jars("zookeeper-3.9.5")?;
+        let server = cache::jars("zookeeper-3.9.6")?;
         let curator = cache::jars("curator-5.9.0")?;
         let jars =
-            [server.join("zookeeper-3.9.5.jar"), server.join("zookeeper-jute-3.9.5.jar"), curator.join("*")];
+            [server.join("zookeeper-3.9.6.jar"), server.join("zookeeper-jute-3.9.6.jar"), curator.join("*")];
         let classpath = jars.map(|jar| jar.display().to_string()).join(":");
         let suite = Self { home: Dir::new("curator"), classpath };
         let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/curator");

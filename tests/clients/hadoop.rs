@@ -68,7 +68,7 @@ fn notes(kind: Kind, way: Way, tools: &Tools) -> Vec<String> {
 #[test]
 fn hadoop_hbase_and_kafka_meet_with_us_what_they_meet_with_java() {
     let part = "Hadoop, HBase and Kafka at secure ensembles";
-    need!(part, java::classpath(Kind::Java395));
+    need!(part, java::classpath(Kind::Java396));
     need!(part, crate::harness::site::available());
     let tools = need!(part, Tools::prepare());
     for way in &WAYS[..if crate::clients::full() { WAYS.len() } else { 1 }] {

@@ -75,7 +75,7 @@ impl Suite {
     fn find(dropped: &'static str) -> Result<Self, String> {
         let python = cache::kazoo_python()?;
         let source = cache::kazoo_source()?;
-        Ok(Self { dropped, python, source, classpath: java::classpath(Kind::Java395)?, place: None })
+        Ok(Self { dropped, python, source, classpath: java::classpath(Kind::Java396)?, place: None })
     }
 
     /// With logins, on this many servers.
@@ -101,7 +101,7 @@ impl Suite {
         }
         command.env_remove("CI").env_remove("ZOOKEEPER_JAAS_AUTH").env("ZOOKEEPER_PATH", &self.source);
         let servers = self.place.as_ref().map_or(1, Place::servers);
-        command.env("ZOOKEEPER_VERSION", "3.9.5").env("ZOOKEEPER_CLUSTER_SIZE", servers.to_string());
+        command.env("ZOOKEEPER_VERSION", "3.9.6").env("ZOOKEEPER_CLUSTER_SIZE", servers.to_string());
         command.env("ZOOKEEPER_PORT_OFFSET", ports::block(10 * servers).to_string());
         if let Some(place) = &self.place {
             place.prepare(&mut command, dir.path());

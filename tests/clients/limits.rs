@@ -71,7 +71,7 @@ fn java_3_6_keeps_its_session() {
 
 #[test]
 fn java_3_9_keeps_its_session() {
-    check_java(Kind::Java395);
+    check_java(Kind::Java396);
 }
 
 #[test]

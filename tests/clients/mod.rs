@@ -30,7 +30,7 @@ fn full() -> bool {
 /// Every Java peer of the cache starts, says what it is, and ends when told.
 #[test]
 fn java_servers_start_answer_and_stop() {
-    for kind in [Kind::Java395, Kind::Java386, Kind::Debian380, Kind::Java3414] {
+    for kind in [Kind::Java396, Kind::Java386, Kind::Debian380, Kind::Java3414] {
         need!(&format!("{kind:?}"), support::java::classpath(kind));
         let mut server = Server::start(kind, &Spec::new()).expect("the server comes up");
         assert!(server.ask("srvr").contains("Mode: standalone"), "{}", server.ask("srvr"));

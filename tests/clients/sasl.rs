@@ -1,7 +1,7 @@
 //! Logins of every client at every kind of server: what Java's server answers, ours answers, or something stricter
 //! that `security/differences.md` names.
 //!
-//! Clients: Java 3.8.6 and 3.9.5, the C client (with Cyrus SASL), kazoo, the crate `zookeeper-client`, and `oxkeeper
+//! Clients: Java 3.8.6 and 3.9.6, the C client (with Cyrus SASL), kazoo, the crate `zookeeper-client`, and `oxkeeper
 //! shell`.
 //!
 //! # Invariants
@@ -317,7 +317,7 @@ type Column = fn(&ParsedValues, &BTreeMap<&str, Server>) -> Result<Outcomes, Str
 fn clients() -> [(&'static str, Column); 6] {
     [
         ("Java 3.8.6", |g, s| run_java(Kind::Java386, g, s)),
-        ("Java 3.9.5", |g, s| run_java(Kind::Java395, g, s)),
+        ("Java 3.9.6", |g, s| run_java(Kind::Java396, g, s)),
         ("C client", |g, s| run_login(&cache::c_sasl()?, g, s)),
         ("Rust client", |g, s| run_login(&cache::rust_client()?, g, s)),
         ("kazoo", run_kazoo),
@@ -355,10 +355,10 @@ fn compare(client: &str, theirs: &Outcomes, ours: &Outcomes, wrong: &mut Vec<Str
 #[test]
 fn every_client_meets_with_us_what_it_meets_with_java() {
     let part = "logins of all clients";
-    need!(part, java::classpath(Kind::Java395));
+    need!(part, java::classpath(Kind::Java396));
     need!(part, java::classpath(Kind::Java386));
     let (given, keytab) = need!(part, ParsedValues::new());
-    let theirs = servers(Kind::Java395, &given, &keytab).expect("Java's servers come up");
+    let theirs = servers(Kind::Java396, &given, &keytab).expect("Java's servers come up");
     let ours = servers(OURS, &given, &keytab).expect("our servers come up");
     println!("{:<15} {:<22} {:<16} {:<26} {:<26}", "client", "case", "server", "Java's server", "Oxkeeper");
     let mut wrong = Vec::new();

@@ -1,4 +1,4 @@
-//! zkCli of 3.9.5 and Debian's zkCli.sh of 3.8.0: one script of every command, the same transcript.
+//! zkCli of 3.9.6 and Debian's zkCli.sh of 3.8.0: one script of every command, the same transcript.
 //!
 //! # Invariants
 //! * Each transcript is taken from a fresh server, so that zxids are the same on both.
@@ -20,7 +20,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// Which client runs the script.
 #[derive(Clone, Copy)]
 enum Client {
-    /// 3.9.5's `org.apache.zookeeper.ZooKeeperMain`.
+    /// 3.9.6's `org.apache.zookeeper.ZooKeeperMain`.
     Main395,
     /// Debian's `zkCli.sh` of 3.8.0, or 3.8.6's `ZooKeeperMain` where there is no Debian.
     ZkCli38,
@@ -31,7 +31,7 @@ enum Client {
 impl Client {
     fn command(self, address: &str) -> Result<Command, String> {
         let mut command = match self {
-            Self::Main395 => java::zkcli_plain(Kind::Java395, address)?,
+            Self::Main395 => java::zkcli_plain(Kind::Java396, address)?,
             Self::Main3412 => java::zkcli_plain(Kind::Client3412, address)?,
             Self::ZkCli38 => match cache::debian_zkcli() {
                 Ok(script) => {
@@ -81,8 +81,8 @@ fn session(kind: Kind, client: Client, spec: &Spec, script: &str) -> Result<Tran
 
 /// Runs the script against both servers and compares; returns the control's transcript.
 fn compare(client: Client, spec: &Spec, script: &str) -> Option<Transcript> {
-    let control = match java::classpath(Kind::Java395).and_then(|_| client.command("127.0.0.1:1")) {
-        Ok(_) => session(Kind::Java395, client, spec, script).expect("the control runs"),
+    let control = match java::classpath(Kind::Java396).and_then(|_| client.command("127.0.0.1:1")) {
+        Ok(_) => session(Kind::Java396, client, spec, script).expect("the control runs"),
         Err(why) => {
             crate::support::skip::not_run(&format!("zkCli transcript {script}"), &why);
             return None;
@@ -100,7 +100,7 @@ fn has(transcript: &Transcript, line: &str) -> bool {
 }
 
 #[test]
-fn every_command_of_zkcli_395_prints_the_same() {
+fn every_command_of_zkcli_396_prints_the_same() {
     let Some(control) = compare(Client::Main395, &plain(), "commands.txt") else { return };
     for line in ["Created /a/ttl", "Output quota for", "Sync is OK", "Insufficient permission", "Auth scheme"]
     {
@@ -133,7 +133,7 @@ fn enforced_quotas_denials_and_the_super_user_print_the_same() {
 #[test]
 fn one_shot_commands_print_and_exit_the_same() {
     let part = "zkCli one-shot commands";
-    need!(part, java::classpath(Kind::Java395));
+    need!(part, java::classpath(Kind::Java396));
     let shots: [&[&str]; 5] = [
         &["ls", "/"],
         &["create", "/one", "shot"],
@@ -155,6 +155,6 @@ fn one_shot_commands_print_and_exit_the_same() {
             })
             .collect::<Vec<_>>()
     };
-    let (control, ours) = (run(Kind::Java395), run(crate::clients::OURS));
+    let (control, ours) = (run(Kind::Java396), run(crate::clients::OURS));
     assert_eq!(difference(&control, &ours), None, "{}", difference(&control, &ours).unwrap_or_default());
 }

@@ -180,7 +180,7 @@ fn comes_back(kind: Kind, part: &str) {
         if point.at.starts_with("0x") {
             assert_eq!(state.last.to_string(), point.at);
         }
-        let started = if i == 1 { Kind::Java395 } else { Kind::Oxkeeper };
+        let started = if i == 1 { Kind::Java396 } else { Kind::Oxkeeper };
         need!("Java on a restored directory", serves(started, &restored, &point.seen));
     }
     let restored = story.home.path().join("from-tar");
@@ -217,7 +217,7 @@ fn our_server_backed_up_under_load_comes_back_at_any_point() {
 
 #[test]
 fn javas_server_backed_up_under_load_comes_back_at_any_point() {
-    comes_back(Kind::Java395, "backup of Java 3.9.5");
+    comes_back(Kind::Java396, "backup of Java 3.9.6");
 }
 
 #[test]

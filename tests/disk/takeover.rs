@@ -21,7 +21,7 @@ fn spec(data: &Path) -> Spec {
 
 /// Runs zkCli commands against a server; the session ends with them.
 fn zkcli(server: &Server, commands: &str) {
-    let mut child = java::zkcli(Kind::Java395, &server.address())
+    let mut child = java::zkcli(Kind::Java396, &server.address())
         .unwrap()
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -63,7 +63,7 @@ fn newest(data: &Path, prefix: &str) -> PathBuf {
 
 /// The tree that Java itself has loaded: a standalone Java server writes it as a snapshot at start.
 fn as_java_loads_it(data: &Path) -> Summary {
-    let mut server = Server::start(Kind::Java395, &spec(data)).unwrap();
+    let mut server = Server::start(Kind::Java396, &spec(data)).unwrap();
     server.stop();
     let snapshot = newest(data, "snapshot.");
     let name = snapshot.file_name().unwrap().to_string_lossy().into_owned();
@@ -73,13 +73,13 @@ fn as_java_loads_it(data: &Path) -> Summary {
 
 #[test]
 fn a_directory_goes_from_java_to_us_and_back_and_again() {
-    let part = "data directory between Java 3.9.5 and Oxkeeper";
+    let part = "data directory between Java 3.9.6 and Oxkeeper";
     let home = Dir::new("takeover");
     let data = home.path().join("data");
     let first = "create /a one\ncreate /a/b two\ncreate -s /a/q- x\ncreate -e /a/e gone\ncreate -c /c\n\
                  create /c/child x\ncreate -t 3600000 /ttl x\nset /a three\nsetAcl /a/b world:anyone:r\n\
                  addauth digest u:p\ncreate /mine m auth::cdrwa\ndelete /a/b\nsetquota -n 100 /a";
-    let by_java = need!(part, turn(Kind::Java395, &data, first));
+    let by_java = need!(part, turn(Kind::Java396, &data, first));
     assert!(by_java.nodes.contains_key("/ttl") && !by_java.nodes.contains_key("/a/e"));
     assert_eq!(turn(Kind::Oxkeeper, &data, "").unwrap(), by_java, "taken over unchanged");
     let second = "create /ox here\nset /a four\ncreate -s /a/q- y\ncreate -e /ox/e gone\ncreate -c /oc\n\
@@ -90,7 +90,7 @@ fn a_directory_goes_from_java_to_us_and_back_and_again() {
     tools_agree(&data);
     assert_eq!(as_java_loads_it(&data), by_us, "Java has the same tree");
     let by_java =
-        turn(Kind::Java395, &data, "set /ox again\ndelete /ottl\ncreate /j1 x\ncreate -s /a/q- z").unwrap();
+        turn(Kind::Java396, &data, "set /ox again\ndelete /ottl\ncreate /j1 x\ncreate -s /a/q- z").unwrap();
     let by_us = turn(Kind::Oxkeeper, &data, "set /j1 y\ncreate /last x").unwrap();
     assert!(by_us.last > by_java.last);
     tools_agree(&data);
@@ -100,11 +100,11 @@ fn a_directory_goes_from_java_to_us_and_back_and_again() {
 
 #[test]
 fn sessions_and_ephemerals_survive_a_change_of_server() {
-    let part = "sessions between Java 3.9.5 and Oxkeeper";
+    let part = "sessions between Java 3.9.6 and Oxkeeper";
     let home = Dir::new("sessions");
     let data = home.path().join("data");
-    let mut server = need!(part, Server::start(Kind::Java395, &spec(&data)));
-    let mut child = java::zkcli(Kind::Java395, &server.address())
+    let mut server = need!(part, Server::start(Kind::Java396, &spec(&data)));
+    let mut child = java::zkcli(Kind::Java396, &server.address())
         .unwrap()
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
@@ -149,7 +149,7 @@ fn a_directory_of_3_4_is_taken_over() {
 
 #[test]
 fn java_reads_our_packed_snapshots() {
-    let part = "packed snapshots of Oxkeeper in Java 3.9.5";
+    let part = "packed snapshots of Oxkeeper in Java 3.9.6";
     let golden = crate::disk::files::recorded().into_iter().find(|d| d.ends_with("java-3.9.5")).unwrap();
     for form in [Compression::Gzip, Compression::Snappy] {
         let home = Dir::new("packed");
@@ -169,7 +169,7 @@ fn java_reads_our_packed_snapshots() {
         writer.chunk(&nodes).unwrap();
         let digest = ZxidDigest { zxid: left.last, version: 2, digest: left.digest };
         writer.finish(Some(digest), Some(left.last)).unwrap();
-        let mut server = need!(part, Server::start(Kind::Java395, &spec(&data)));
+        let mut server = need!(part, Server::start(Kind::Java396, &spec(&data)));
         server.stop();
         let plain = format!("snapshot.{:x}", left.last.0);
         let disk = copy(&snap, |n| n == plain);
@@ -198,7 +198,7 @@ fn tools_agree(data: &Path) {
 }
 
 fn tool(class: &str, args: &[&str]) -> String {
-    let mut command = java::java(Kind::Java395).unwrap();
+    let mut command = java::java(Kind::Java396).unwrap();
     command.args([
         "-Doxkeeper.log=ERROR",
         "-Duser.timezone=UTC",

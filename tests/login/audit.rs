@@ -18,10 +18,10 @@ fn users(log: &str, operation: &str) -> Vec<String> {
 
 #[test]
 fn a_server_with_a_keytab_starts_and_stops_by_its_principal() {
-    need!("audit of a start with a keytab", java::classpath(Kind::Java395));
+    need!("audit of a start with a keytab", java::classpath(Kind::Java396));
     let site = need!("audit of a start with a keytab", Site::new("AUDIT.TEST", &[]));
     let principal = format!("{SERVICE}@{}", site.realm.name());
-    for kind in [Kind::Java395, Kind::Oxkeeper] {
+    for kind in [Kind::Java396, Kind::Oxkeeper] {
         let mut server = start(kind, &site.spec().cfg("audit.enable=true"));
         // Java prepares the record of its end behind that of its start.
         server.logged("operation=serverStart");

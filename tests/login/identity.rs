@@ -25,7 +25,7 @@ quit
 fn transcript(site: &Site, client: &str, server: &Server) -> Vec<String> {
     let dir = Dir::new("login-identity");
     let script = dir.write("script", SCRIPT);
-    let mut command = java::zkcli_plain(Kind::Java395, &server.address()).expect("a client");
+    let mut command = java::zkcli_plain(Kind::Java396, &server.address()).expect("a client");
     command.env("JAVA_TOOL_OPTIONS", site.java_options(client));
     let (_, output) = process::run(command, Some(&script), Duration::from_secs(60)).expect("it ends");
     told(&output)
@@ -63,7 +63,7 @@ fn same_on_both(realm: &str, client: &str, adjust: fn(Spec) -> Spec, expected: &
 }
 
 fn same_at(site: &Site, client: &str, adjust: fn(Spec) -> Spec, expected: &str) {
-    let java = start(Kind::Java395, &adjust(site.spec()));
+    let java = start(Kind::Java396, &adjust(site.spec()));
     let control = transcript(site, client, &java);
     drop(java);
     let ours = start(Kind::Oxkeeper, &adjust(site.spec()));
@@ -103,7 +103,7 @@ fn a_rule_maps_the_name_and_a_full_principal_is_super() {
     same_on_both("RULE.TEST", "nn/h", adjust, "'sasl,'"); // a list that nobody but super may see
 }
 
-/// Users of the server's section, and a client that is one of them. Java's own client speaks DIGEST-MD5 only
+/// Users of the server's section, and a client that is one of them. Java's client and server speak DIGEST-MD5 only
 /// where FIPS mode is switched off.
 fn as_digest_user(user: &str, password: &str) -> Vec<String> {
     let dir = Dir::new("login-digest");
@@ -113,11 +113,14 @@ fn as_digest_user(user: &str, password: &str) -> Vec<String> {
          Client {{ {module} username=\"{user}\" password=\"{password}\"; }};\n"
     );
     let jaas = format!("-Djava.security.auth.login.config={}", dir.write("jaas.conf", &jaas).display());
-    let both = [Kind::Java395, Kind::Oxkeeper].map(|kind| {
-        let spec = Spec::new().cfg(crate::login::site::PROVIDER).flag(&jaas);
+    let both = [Kind::Java396, Kind::Oxkeeper].map(|kind| {
+        let mut spec = Spec::new().cfg(crate::login::site::PROVIDER).flag(&jaas);
+        if kind != Kind::Oxkeeper {
+            spec = spec.flag("-Dzookeeper.fips-mode=false");
+        }
         let server = start(kind, &spec);
         let script = dir.write("script", SCRIPT);
-        let mut command = java::zkcli_plain(Kind::Java395, &server.address()).expect("a client");
+        let mut command = java::zkcli_plain(Kind::Java396, &server.address()).expect("a client");
         command.env("JAVA_TOOL_OPTIONS", format!("{jaas} -Dzookeeper.fips-mode=false"));
         let (_, output) = process::run(command, Some(&script), Duration::from_secs(60)).expect("it ends");
         told(&output)
@@ -129,7 +132,7 @@ fn as_digest_user(user: &str, password: &str) -> Vec<String> {
 
 #[test]
 fn the_digest_user_super_keeps_its_rights_and_others_have_none() {
-    need!("DIGEST-MD5 by a Java client", java::classpath(Kind::Java395));
+    need!("DIGEST-MD5 by a Java client", java::classpath(Kind::Java396));
     let seen = as_digest_user("super", "s3cret");
     assert!(seen.iter().any(|line| line == "sasl: super"), "{seen:#?}");
     assert!(!seen.iter().any(|line| line.contains("Insufficient")), "{seen:#?}");

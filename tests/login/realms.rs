@@ -28,7 +28,7 @@ const USERS: [(&str, &str); 2] = [("alice@CORP.TEST", "alice"), ("alice@USERS.TE
 type Login = fn(&Site, &Server, &User) -> Result<String, String>;
 
 const CLIENTS: [(&str, Login); 6] = [
-    ("Java 3.9.5", |site, server, user| by_java(Kind::Java395, site, server, user)),
+    ("Java 3.9.6", |site, server, user| by_java(Kind::Java396, site, server, user)),
     ("Java 3.8.6", |site, server, user| by_java(Kind::Java386, site, server, user)),
     ("C client", |site, server, user| by_program(&cache::c_sasl()?, site, server, user)),
     ("Rust client", |site, server, user| by_program(&cache::rust_client()?, site, server, user)),
@@ -202,7 +202,7 @@ fn users_of_both_realms_log_in_with_every_client_and_own_what_they_make() {
     assert!(wrong.is_empty(), "{}\n{}", wrong.join("\n"), ours.log());
     assert_eq!(issued("localhost"), held, "the tickets that the users hold are used");
     assert!(
-        issued(CANONICAL) > 0 || java::classpath(Kind::Java395).is_err(),
+        issued(CANONICAL) > 0 || java::classpath(Kind::Java396).is_err(),
         "Java asks for the canonical name"
     );
     let (_, listed) =

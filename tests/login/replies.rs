@@ -45,7 +45,7 @@ fn get(server: &Server) -> (i32, bool) {
 }
 
 fn on_both(spec: &Spec, ask: impl Fn(&Server) -> Vec<Answer>) -> Vec<Answer> {
-    let control = ask(&start(Kind::Java395, spec));
+    let control = ask(&start(Kind::Java396, spec));
     let ours = start(Kind::Oxkeeper, spec);
     assert_eq!(ask(&ours), control, "{}", ours.log());
     control

@@ -16,7 +16,7 @@ fn control(kind: Kind, security: Security) {
     }
     // Followers of 3.6 to 3.9.1 may hold in memory alone what they were sent when they joined (ZOOKEEPER-4785). Their
     // files then lack it, one run in many.
-    let tries = if kind == Kind::Java395 { 1 } else { 3 };
+    let tries = if kind == Kind::Java396 { 1 } else { 3 };
     for left in (0..tries).rev() {
         match cell::run(&plan, kind, 2) {
             Ok(shown) => return println!("{kind:?} {security:?}: {shown}"),
@@ -42,5 +42,5 @@ fn every_line_of_java_alone_loses_nothing() {
             }
         }
     }
-    control(Kind::Java395, Security { clients: false, ..Security::FULL });
+    control(Kind::Java396, Security { clients: false, ..Security::FULL });
 }

@@ -15,8 +15,8 @@ use crate::support::{Kind, fourlw, java};
 #[test]
 fn mixed_javas_follower_takes_the_end_of_a_large_session() {
     let _turn = super::turn();
-    need!("mixed: a large session", java::java(Kind::Java395));
-    let plan = Plan::of(&[Kind::Java395, Kind::Oxkeeper, Kind::Oxkeeper]);
+    need!("mixed: a large session", java::java(Kind::Java396));
+    let plan = Plan::of(&[Kind::Java396, Kind::Oxkeeper, Kind::Oxkeeper]);
     let mut group = Group::start_led_by(&plan, Kind::Oxkeeper).unwrap_or_else(|why| panic!("{why}"));
     let config =
         ClientConfig::new(&group.member(2).address()).expect("an address").timeout(Duration::from_secs(4));

@@ -1,7 +1,7 @@
 //! The cells: which versions, who leads, who observes, what protects.
 //!
 //! # Invariants
-//! * 3.9.5 in all 18 cells; each older line down to 3.4 plain and secured with the leader on each side.
+//! * 3.9.6 in all 18 cells; each older line down to 3.4 plain and secured with the leader on each side.
 //! * A cell that was not run is named, and fails `make mixed`. `OXKEEPER_CELL=TLS` runs the cells with that in their name.
 
 use crate::harness::{Plan, Sasl, Security};
@@ -35,7 +35,7 @@ pub const FEW: usize = 4;
 
 /// Every line of Java's servers that can be a member.
 pub fn kinds() -> [Kind; 6] {
-    [Kind::Java395, Kind::Java386, Kind::Java372, Kind::Java364, Kind::Java3510, Kind::Java3414]
+    [Kind::Java396, Kind::Java386, Kind::Java372, Kind::Java364, Kind::Java3510, Kind::Java3414]
 }
 
 /// Can servers of this version protect each other so? 3.4 has no TLS.
@@ -92,7 +92,7 @@ fn cells() -> Vec<Cell> {
     for made in [Made::OneOfUs, Made::TwoOfUs, Made::Observer] {
         for led_by_us in [false, true] {
             for security in [Security::PLAIN, Security::KERBEROS, Security::TLS] {
-                cells.push(Cell { java: Kind::Java395, made, led_by_us, security });
+                cells.push(Cell { java: Kind::Java396, made, led_by_us, security });
             }
         }
     }
@@ -119,9 +119,9 @@ fn cells() -> Vec<Cell> {
 fn few() -> [Cell; FEW] {
     let cell = |java, made, led_by_us, security| Cell { java, made, led_by_us, security };
     [
-        cell(Kind::Java395, Made::OneOfUs, false, Security::KERBEROS),
-        cell(Kind::Java395, Made::TwoOfUs, true, Security::TLS),
-        cell(Kind::Java395, Made::Observer, false, Security::PLAIN),
+        cell(Kind::Java396, Made::OneOfUs, false, Security::KERBEROS),
+        cell(Kind::Java396, Made::TwoOfUs, true, Security::TLS),
+        cell(Kind::Java396, Made::Observer, false, Security::PLAIN),
         cell(Kind::Java386, Made::OneOfUs, true, Security::PLAIN),
     ]
 }

@@ -86,7 +86,7 @@ fn migrate(java: Kind) -> Result<String, String> {
 
 #[test]
 fn a_living_ensemble_is_replaced_server_by_server_and_rolled_back() {
-    migration_from(Kind::Java395);
+    migration_from(Kind::Java396);
 }
 
 #[test]

@@ -98,8 +98,8 @@ fn story(voters: Kind, observer: Kind) -> Result<String, String> {
 #[test]
 fn observers_learn_from_followers_of_the_other_kind() {
     let _turn = crate::mixed::turn();
-    need!("mixed: observers behind followers", java::classpath(Kind::Java395));
-    for (voters, observer) in [(Kind::Java395, Kind::Oxkeeper), (Kind::Oxkeeper, Kind::Java395)] {
+    need!("mixed: observers behind followers", java::classpath(Kind::Java396));
+    for (voters, observer) in [(Kind::Java396, Kind::Oxkeeper), (Kind::Oxkeeper, Kind::Java396)] {
         match story(voters, observer) {
             Ok(shown) => println!("{voters:?} x 3, {observer:?} observes: {shown}"),
             Err(why) => panic!("{voters:?} x 3, {observer:?} observes: {why}"),
@@ -114,6 +114,6 @@ fn observers_learn_from_followers_of_their_own_kind() {
     }
     let _turn = crate::mixed::turn();
     println!("{}", story(Kind::Oxkeeper, Kind::Oxkeeper).unwrap_or_else(|why| panic!("{why}")));
-    need!("mixed: control of observers behind followers", java::classpath(Kind::Java395));
-    println!("{}", story(Kind::Java395, Kind::Java395).unwrap_or_else(|why| panic!("{why}")));
+    need!("mixed: control of observers behind followers", java::classpath(Kind::Java396));
+    println!("{}", story(Kind::Java396, Kind::Java396).unwrap_or_else(|why| panic!("{why}")));
 }

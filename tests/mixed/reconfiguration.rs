@@ -212,7 +212,7 @@ fn story(kinds: [Kind; 4]) -> Result<Files, String> {
 #[test]
 fn java_and_oxkeeper_write_the_same_files() {
     let _turn = crate::mixed::turn();
-    let (java, ox) = (Kind::Java395, Kind::Oxkeeper);
+    let (java, ox) = (Kind::Java396, Kind::Oxkeeper);
     need!("reconfiguration beside Java", java::classpath(java));
     let expected = story([java; 4]).expect("an ensemble");
     assert!(expected[&4].keys().any(|name| name.contains("dynamic.V")), "{expected:?}");

@@ -41,7 +41,7 @@ fn run(leader: Kind) -> Result<(), String> {
 #[test]
 fn a_follower_keeps_serving_when_a_java_leader_miscalculates_a_digest() {
     let _turn = super::turn();
-    let leaders = if super::full() { &[Kind::Java395, Kind::Java364][..] } else { &[Kind::Java395] };
+    let leaders = if super::full() { &[Kind::Java396, Kind::Java364][..] } else { &[Kind::Java396] };
     for leader in leaders {
         need!("mixed: a wrong digest", java::classpath(*leader));
         run(*leader).unwrap_or_else(|why| panic!("{leader:?}: {why}"));

@@ -41,11 +41,11 @@ enum Variant {
     ObserverMaster,
 }
 
-const DEFAULT: Cell = Cell { leader: Kind::Oxkeeper, learners: Kind::Java395, variant: Variant::Plain };
+const DEFAULT: Cell = Cell { leader: Kind::Oxkeeper, learners: Kind::Java396, variant: Variant::Plain };
 
 fn cells() -> Vec<Cell> {
     let mut cells = Vec::new();
-    for java in [Kind::Java395, Kind::Java364, Kind::Java3414] {
+    for java in [Kind::Java396, Kind::Java364, Kind::Java3414] {
         cells.push(Cell { leader: Kind::Oxkeeper, learners: java, variant: Variant::LinearizableSync });
         for (leader, learners) in [(Kind::Oxkeeper, java), (java, Kind::Oxkeeper)] {
             cells.push(Cell { leader, learners, variant: Variant::Plain });

@@ -1,4 +1,4 @@
-//! Names and rules against Java: the same names through ZooKeeper 3.9.5's own classes and through ours.
+//! Names and rules against Java: the same names through ZooKeeper 3.9.6's own classes and through ours.
 //!
 //! # Invariants
 //!
@@ -125,7 +125,7 @@ fn java(cases: &[Case]) -> Result<Vec<String>, String> {
     let dir = Dir::new("names");
     let krb5 = dir.path().join("krb5.conf");
     std::fs::write(&krb5, format!("[libdefaults]\n default_realm = {REALM}\n")).map_err(|e| e.to_string())?;
-    let mut command = java::java(Kind::Java395)?;
+    let mut command = java::java(Kind::Java396)?;
     command.arg(format!("-Djava.security.krb5.conf={}", krb5.display())).arg("-Doxkeeper.log=OFF");
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/names/Names.java"));
     let lines = cases.iter().map(|c| format!("{}\t{}\t{}\t{}\n", c.rules, c.host, c.realm, c.name));

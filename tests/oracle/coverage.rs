@@ -68,7 +68,7 @@ pub const CODES: &[(i32, &str)] = &[
 /// Error codes that a script cannot bring a standalone server to, and why.
 pub const OUT_OF_REACH: &[(i32, &str, &str)] = &[
     (-1, "SYSTEMERROR", "never sent on purpose"),
-    (-3, "DATAINCONSISTENCY", "never sent by 3.9.5"),
+    (-3, "DATAINCONSISTENCY", "never sent by 3.9.6"),
     (-4, "CONNECTIONLOSS", "made by clients"),
     (-7, "OPERATIONTIMEOUT", "made by clients"),
     (-12, "UNKNOWNSESSION", "a connection of an untracked session is closed before it can ask"),

@@ -1,4 +1,4 @@
-//! The oracle: the same random requests to Java ZooKeeper 3.9.5 and to Oxkeeper, every byte of every
+//! The oracle: the same random requests to Java ZooKeeper 3.9.6 and to Oxkeeper, every byte of every
 //! answer compared.
 //!
 //! A script is made from a seed: several sessions, every op code, ACLs and identities, multis, watches,
@@ -164,14 +164,14 @@ fn conclude(report: &Report) {
 /// nothing depends on time or chance.
 #[test]
 fn java_against_java_shows_no_difference() {
-    need!("zookeeper-3.9.5", java::classpath(Kind::Java395));
-    conclude(&compare_profiles(Kind::Java395, requests(1000)));
+    need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
+    conclude(&compare_profiles(Kind::Java396, requests(1000)));
 }
 
 /// Oxkeeper answers as Java ZooKeeper does, but for the intended differences, whatever can be asked.
 #[test]
 fn oxkeeper_answers_as_java_does() {
-    need!("zookeeper-3.9.5", java::classpath(Kind::Java395));
+    need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     let report = compare_profiles(Kind::Oxkeeper, requests(6000));
     conclude(&report);
     let missing = report.seen.missing();
@@ -182,7 +182,7 @@ fn oxkeeper_answers_as_java_does() {
 #[cfg(feature = "mutants")]
 #[test]
 fn every_defect_that_clients_can_see_is_found() {
-    need!("zookeeper-3.9.5", java::classpath(Kind::Java395));
+    need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     const SEEN_BY_CLIENTS: [&str; 12] = [
         "read-overtakes-write",
         "event-lost",
@@ -221,7 +221,7 @@ fn every_defect_that_clients_can_see_is_found() {
 /// The server that a replay holds against the reference: Oxkeeper, or another Java with
 /// `OXKEEPER_ORACLE_AGAINST=java`.
 fn under_test() -> Kind {
-    if setting("OXKEEPER_ORACLE_AGAINST").as_deref() == Some("java") { Kind::Java395 } else { Kind::Oxkeeper }
+    if setting("OXKEEPER_ORACLE_AGAINST").as_deref() == Some("java") { Kind::Java396 } else { Kind::Oxkeeper }
 }
 
 /// Replays the atoms of a shrunk script and prints both sides' lines.

@@ -67,7 +67,7 @@ impl Rig {
 
     /// Starts the reference as the profile says and `other` as `spec` says.
     pub fn with(profile: Profile, other: Kind, ours: &Spec) -> Result<Rig, String> {
-        let java = Server::start(Kind::Java395, &spec(profile))?;
+        let java = Server::start(Kind::Java396, &spec(profile))?;
         let ours = Server::start(other, ours)?;
         let pilots = [Pilot::new(java.port())?, Pilot::new(ours.port())?];
         Ok(Rig { servers: [java, ours], pilots, profile, seen: Seen::default(), intended: BTreeMap::new() })

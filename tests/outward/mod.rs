@@ -38,7 +38,7 @@ struct Case {
 
 impl Ensemble {
     fn new() -> Result<Ensemble, String> {
-        let classpath = java::classpath(Kind::Java395)?;
+        let classpath = java::classpath(Kind::Java396)?;
         let realm = Realm::start("ZK.TEST")?;
         let keytab =
             realm.keytab(&["zkquorum/localhost", "zkquorum/elsewhere", "HTTP/localhost", "zkquorum"])?;
@@ -99,7 +99,7 @@ impl Ensemble {
     }
 
     fn java(&self, args: &[&str]) -> Command {
-        let mut command = java::java(Kind::Java395).expect("it was there a moment ago");
+        let mut command = java::java(Kind::Java396).expect("it was there a moment ago");
         command.args(self.realm.java_flags());
         command.args(["-Doxkeeper.log=OFF", "-Dzookeeper.fips-mode=false", "-cp", &self.classpath]);
         command.arg(format!(

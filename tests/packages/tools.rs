@@ -30,7 +30,7 @@ fn wrapper(name: &str, conf: &Path, args: &[&str]) -> Command {
 }
 
 fn class(name: &str, args: &[&str]) -> Result<Command, String> {
-    let java = java::java(Kind::Java395)?;
+    let java = java::java(Kind::Java396)?;
     let mut command = Command::new("timeout");
     command.args(["60", "java"]).args(java.get_args()).args([
         "-Doxkeeper.log=OFF",
@@ -79,13 +79,13 @@ fn arguments_are_refused_as_by_zookeepers_classes() {
 fn a_broken_log_is_repaired_and_chopped_as_by_the_toolkit() {
     let toolkit = "org.apache.zookeeper.server.persistence.TxnLogToolkit";
     let mut results = Vec::new();
-    for kind in [Kind::Java395, Kind::Oxkeeper] {
+    for kind in [Kind::Java396, Kind::Oxkeeper] {
         let home = Dir::new("toolkit");
         let log = javas(&home, "log.1");
         let here = home.path().to_str().expect("a path");
         let path = log.to_str().expect("a path");
         let run = |args: &[&str]| match kind {
-            Kind::Java395 => class(toolkit, args).map(|command| told(command, &[(here, "HOME")])),
+            Kind::Java396 => class(toolkit, args).map(|command| told(command, &[(here, "HOME")])),
             _ => Ok(told(wrapper("zkTxnLogToolkit.sh", home.path(), args), &[(here, "HOME")])),
         };
         let chopped = need!("ZooKeeper's TxnLogToolkit", run(&["-c", "-z", "0x3", path]));

@@ -1,7 +1,7 @@
 //! `zkServer.sh` beside ZooKeeper's own, word for word.
 //!
 //! Debian's script is that of ZooKeeper's releases but for a few lines about Cygwin and AIX; it drives a Java
-//! ZooKeeper 3.9.5 here.
+//! ZooKeeper 3.9.6 here.
 
 use std::fs;
 use std::net::TcpListener;
@@ -52,7 +52,7 @@ impl Home {
             data.display()
         );
         home.dir.write("conf/zoo.cfg", &zoo);
-        if kind == Kind::Java395 {
+        if kind == Kind::Java396 {
             let script = fs::read_to_string(JAVAS).map_err(|e| format!("{JAVAS}: {e}"))?;
             let path = home.dir.write("bin/zkServer.sh", &script);
             fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("executable");
@@ -69,7 +69,7 @@ impl Home {
 
     fn script(&self) -> PathBuf {
         match self.kind {
-            Kind::Java395 => self.dir.path().join("bin/zkServer.sh"),
+            Kind::Java396 => self.dir.path().join("bin/zkServer.sh"),
             _ => wrappers().join("zkServer.sh"),
         }
     }
@@ -180,7 +180,7 @@ impl Drop for Home {
 
 #[test]
 fn a_life_by_zk_server_sh_is_told_as_zookeepers_script_tells_it() {
-    let javas = need!("transcripts of zkServer.sh", Home::new(Kind::Java395));
+    let javas = need!("transcripts of zkServer.sh", Home::new(Kind::Java396));
     let expected = javas.life();
     let said = |what: &str| &expected.iter().find(|(name, _)| *name == what).expect("a step").1;
     // The control: what is compared is what scripts scrape.

@@ -12,7 +12,7 @@ use crate::support::{Kind, java, process};
 
 #[test]
 fn every_hash_function_of_the_jdk_is_accepted_and_gives_the_same_hash() {
-    let mut command = need!("hash functions of the JDK", java::java(Kind::Java395));
+    let mut command = need!("hash functions of the JDK", java::java(Kind::Java396));
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/settings/Digests.java"));
     let (status, output) = process::run(command, None, Duration::from_secs(120)).unwrap();
     assert!(status.success() && output.contains("digest SHA3-256 "), "{output}");

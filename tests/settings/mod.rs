@@ -1,4 +1,4 @@
-//! Values of zoo.cfg against Java: the same lines through ZooKeeper 3.9.5's own classes and through the loader.
+//! Values of zoo.cfg against Java: the same lines through ZooKeeper 3.9.6's own classes and through the loader.
 //!
 //! # Invariants
 //!
@@ -96,7 +96,7 @@ fn javas(cases: &[Case]) -> Result<Vec<String>, String> {
     let lines: String = cases.iter().map(|case| format!("{}\t{}\n", case.key.name, case.value)).collect();
     let input = dir.path().join("cases");
     std::fs::write(&input, lines).map_err(|e| e.to_string())?;
-    let mut command = java::java(Peer::Java395)?;
+    let mut command = java::java(Peer::Java396)?;
     command.arg("-Doxkeeper.log=OFF").current_dir(dir.path());
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/settings/Settings.java"));
     let (status, output) = process::run(command, Some(&input), Duration::from_secs(1800))?;

@@ -1,5 +1,5 @@
 //! What `oxkeeper check` says of a configuration, against what happens when a server is started from the same files:
-//! ours, and ZooKeeper 3.9.5.
+//! ours, and ZooKeeper 3.9.6.
 //!
 //! # Invariants
 //! * `check` ends with 0 exactly if the server serves.
@@ -238,7 +238,7 @@ fn started_by_java(cases: &[Prepared]) -> Result<Vec<String>, String> {
     };
     let dir = Dir::new("starts-java");
     let input = dir.write("cases", &cases.iter().map(line).collect::<String>());
-    let mut command = java::java(Kind::Java395)?;
+    let mut command = java::java(Kind::Java396)?;
     command.args(["-Doxkeeper.log=OFF", "-Dzookeeper.jmx.log4j.disable=true"]).current_dir(dir.path());
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/settings/Settings.java")).arg("start");
     let (status, output) = process::run(command, Some(&input), LIMIT * 10)?;

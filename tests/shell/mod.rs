@@ -107,7 +107,7 @@ fn shell(address: &str, args: &[&str]) -> Command {
 }
 
 fn zkcli(address: &str, args: &[&str]) -> Command {
-    let mut command = java::zkcli(Kind::Java395, address).expect("looked up before");
+    let mut command = java::zkcli(Kind::Java396, address).expect("looked up before");
     command.args(args);
     command
 }
@@ -119,7 +119,7 @@ fn fresh() -> Server {
 
 #[test]
 fn scripts_of_every_command_leave_the_transcript_of_zkcli() {
-    need!("zookeeper-3.9.5", java::classpath(Kind::Java395));
+    need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     for name in ["tour.txt", "corners.txt"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/shell").join(name);
         let script = fs::read_to_string(path).expect("a script");
@@ -155,7 +155,7 @@ fn transcripts(name: &str, script: &str, last: bool) -> bool {
 
 #[test]
 fn one_shot_commands_print_and_end_as_zkcli_does() {
-    need!("zookeeper-3.9.5", java::classpath(Kind::Java395));
+    need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     let server = fresh();
     let address = server.address();
     let gone = format!("127.0.0.1:{}", support::ports::free());
@@ -194,7 +194,7 @@ fn one_shot_commands_print_and_end_as_zkcli_does() {
 
 #[test]
 fn status_tells_the_mode_or_that_nothing_runs() {
-    need!("zookeeper-3.9.5", java::classpath(Kind::Java395));
+    need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     let mut server = fresh();
     let config = server.config().to_str().expect("a plain path").to_owned();
     let status = || {

@@ -15,7 +15,7 @@ pub fn root() -> PathBuf {
     }
 }
 
-/// Directory of a fetched set of jars, e.g. `zookeeper-3.9.5` or `curator-5.9.0`.
+/// Directory of a fetched set of jars, e.g. `zookeeper-3.9.6` or `curator-5.9.0`.
 pub fn jars(set: &str) -> Result<PathBuf, String> {
     let dir = root().join("java").join(set);
     if dir.join(".complete").is_file() { Ok(dir) } else { Err(why_not(set)) }

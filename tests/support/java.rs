@@ -9,12 +9,12 @@ use std::process::Command;
 use super::server::{Kind, Spec};
 use super::{Server, cache};
 
-/// Starts Apache ZooKeeper 3.9.5, the reference.
+/// Starts Apache ZooKeeper 3.9.6, the reference.
 ///
 /// # Errors
 /// Why the machine has no such server, or the log of one that did not come up.
 pub fn start(spec: &Spec) -> Result<Server, String> {
-    Server::start(Kind::Java395, spec)
+    Server::start(Kind::Java396, spec)
 }
 
 /// The class path of a Java peer.
@@ -24,7 +24,7 @@ pub fn start(spec: &Spec) -> Result<Server, String> {
 pub fn classpath(kind: Kind) -> Result<String, String> {
     let conf = cache::java_conf();
     let jars = match kind {
-        Kind::Java395 => cache::jars("zookeeper-3.9.5")?.join("*"),
+        Kind::Java396 => cache::jars("zookeeper-3.9.6")?.join("*"),
         Kind::Java386 => cache::jars("zookeeper-3.8.6")?.join("*"),
         Kind::Java372 => cache::jars("zookeeper-3.7.2")?.join("*"),
         Kind::Java364 => cache::jars("zookeeper-3.6.4")?.join("*"),

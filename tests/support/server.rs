@@ -25,8 +25,8 @@ const LOGGED: Duration = Duration::from_secs(20);
 /// Which server it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Apache ZooKeeper 3.9.5, the reference.
-    Java395,
+    /// Apache ZooKeeper 3.9.6, the reference.
+    Java396,
     /// Apache ZooKeeper 3.8.6, the last of its line.
     Java386,
     /// Apache ZooKeeper 3.7.2, the last of its line.

@@ -125,12 +125,12 @@ fn rounds(first: Kind, kinds: &[Kind], stage: Stage) {
 /// The control first: Java takes over from Java.
 #[test]
 fn java_takes_over_from_java() {
-    rounds(Kind::Java395, &[Kind::Java395], Stage::Today);
+    rounds(Kind::Java396, &[Kind::Java396], Stage::Today);
 }
 
 #[test]
-fn java_395_and_oxkeeper_take_turns() {
-    rounds(Kind::Java395, &[Kind::Oxkeeper, Kind::Java395, Kind::Oxkeeper, Kind::Java395], Stage::Today);
+fn java_396_and_oxkeeper_take_turns() {
+    rounds(Kind::Java396, &[Kind::Oxkeeper, Kind::Java396, Kind::Oxkeeper, Kind::Java396], Stage::Today);
 }
 
 #[test]
@@ -140,12 +140,12 @@ fn java_38_and_oxkeeper_take_turns() {
 
 #[test]
 fn a_fresh_directory_of_oxkeeper_is_taken_by_java() {
-    rounds(Kind::Oxkeeper, &[Kind::Java395, Kind::Oxkeeper], Stage::Today);
+    rounds(Kind::Oxkeeper, &[Kind::Java396, Kind::Oxkeeper], Stage::Today);
 }
 
 #[test]
 fn a_directory_of_java_34_is_taken_over_and_given_on() {
-    rounds(Kind::Java3414, &[Kind::Oxkeeper, Kind::Oxkeeper, Kind::Java395, Kind::Oxkeeper], Stage::Old);
+    rounds(Kind::Java3414, &[Kind::Oxkeeper, Kind::Oxkeeper, Kind::Java396, Kind::Oxkeeper], Stage::Old);
 }
 
 #[test]

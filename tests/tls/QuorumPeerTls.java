@@ -14,7 +14,7 @@ public class QuorumPeerTls {
         switch (args[0]) {
             case "connect":
                 SSLSocket socket = util.createSSLSocket();
-                socket.connect(new InetSocketAddress("127.0.0.1", port), 20000);
+                socket.connect(new InetSocketAddress(args[2], port), 20000);
                 socket.setSoTimeout(20000);
                 socket.startHandshake();
                 socket.getOutputStream().write("ping".getBytes());

@@ -1,4 +1,4 @@
-//! Who can talk to us: Java 3.9.5 and 3.8.6, kazoo and our shell, with PEM, PKCS#12 and JKS stores on
+//! Who can talk to us: Java 3.9.6 and 3.8.6, kazoo and our shell, with PEM, PKCS#12 and JKS stores on
 //! both sides, each showing a certificate.
 
 use std::process::Command;
@@ -35,7 +35,7 @@ fn java_clients_come_with_every_kind_of_store() {
     for format in FORMATS {
         let (spec, port) = pki.spec(&format!("server.{format}"), &format!("ca.{format}"));
         let server = Server::start(Kind::Oxkeeper, &spec).expect("the server serves");
-        for kind in [Kind::Java395, Kind::Java386] {
+        for kind in [Kind::Java396, Kind::Java386] {
             let part = format!("TLS: client {kind:?} with {format}");
             need!(&part, java::classpath(kind));
             let node = format!("/{kind:?}");
@@ -132,7 +132,7 @@ fn our_shell_and_status_come_over_tls() {
     let (status, output) = process::run(asks, None, LIMIT).expect("status ends");
     assert!(status.success() && output.contains("Mode: standalone"), "{output}\n{}", server.log());
     assert!(output.contains("Client SSL: true"), "{output}");
-    if let Err(why) = java::classpath(Kind::Java395) {
+    if let Err(why) = java::classpath(Kind::Java396) {
         skip::not_run("TLS: Java beside the shell", &why);
     }
 }

@@ -72,11 +72,11 @@ fn names(kind: Kind, pki: &Pki, files: &[String]) -> Vec<String> {
 
 #[test]
 fn names_are_javas_to_the_byte() {
-    need!("TLS: identities on Java", java::classpath(Kind::Java395));
+    need!("TLS: identities on Java", java::classpath(Kind::Java396));
     need!("TLS: identities, openssl", has("openssl"));
     let pki = Pki::new();
     let files = make(&pki);
-    let theirs = names(Kind::Java395, &pki, &files);
+    let theirs = names(Kind::Java396, &pki, &files);
     let ours = names(Kind::Oxkeeper, &pki, &files);
     for ((subject, theirs), ours) in SUBJECTS.iter().zip(&theirs).zip(&ours) {
         println!("{subject}  is  {theirs}");

@@ -42,7 +42,7 @@ fn peer(pki: &Pki, args: &[&str]) -> Result<Command, String> {
 
 /// The same with this key store and trust store.
 fn peer_with(pki: &Pki, stores: [&str; 2], args: &[&str]) -> Result<Command, String> {
-    let mut command = java::java(Kind::Java395)?;
+    let mut command = java::java(Kind::Java396)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/tls/QuorumPeerTls.java");
     for (key, file) in ["keyStore", "trustStore"].iter().zip(stores) {
         command.arg(format!("-Dzookeeper.ssl.quorum.{key}.location={}", pki.path(file).display()));
@@ -73,7 +73,7 @@ async fn javas_servers_connect_to_us() {
     let pki = Pki::new();
     let tls = quorum(&settings(&pki, "server.pem", "127.0.0.1", |_| ()));
     let (listener, port) = listener().await;
-    let command = need!("TLS between servers: Java", peer(&pki, &["connect", &port]));
+    let command = need!("TLS between servers: Java", peer(&pki, &["connect", &port, "127.0.0.1"]));
     java_connects(&tls, listener, command, "CN=client").await;
 }
 
@@ -86,7 +86,8 @@ async fn java_connects(tls: &QuorumTls, listener: TcpListener, command: Command,
     assert_eq!(identity.expect("a certificate").name, name);
     talk(stream, b"pong", b"ping").await;
     let (_, output) = java.join().expect("the thread ends").expect("Java ends");
-    assert!(output.contains("pong by TLSv1.3"), "{output}");
+    // ZooKeeper offers only TLS 1.2 between servers while its FIPS mode is on, as it is by default.
+    assert!(output.contains("pong by TLSv1.2"), "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,12 +130,16 @@ async fn the_certificates_of_zookeepers_guide_make_a_quorum() {
     let (one, two) = (of("one.jks"), of("two.jks"));
     assert_eq!(meet_at(&one, &two, "localhost").await, Ok(true));
     let (listener, port) = listener().await;
-    let command =
-        need!("the guide's TLS: Java", peer_with(&pki, ["two.jks", "all.jks"], &["connect", &port]));
+    let command = need!(
+        "the guide's TLS: Java",
+        peer_with(&pki, ["two.jks", "all.jks"], &["connect", &port, "localhost"])
+    );
     java_connects(&one, listener, command, "CN=localhost").await;
     let port = ports::free().to_string();
-    let command =
+    let mut command =
         need!("the guide's TLS: Java", peer_with(&pki, ["two.jks", "all.jks"], &["accept", &port, "false"]));
+    // These certificates name no address. In FIPS mode, ZooKeeper 3.9.6 does not look up the name of a caller.
+    command.env("JAVA_TOOL_OPTIONS", "-Dzookeeper.fips-mode=false");
     we_connect(&one, &pki, command, &port, "localhost").await;
 }
 

@@ -72,8 +72,8 @@ fn critical_policies_are_taken_as_in_java_and_weak_signatures_are_named() {
     pki.signed_with_sha1("old-one").expect("openssl signs it");
     let (spec, port) = pki.spec("server.pem", "ca.pem");
     let mut kinds = vec![Kind::Oxkeeper];
-    match java::classpath(Kind::Java395) {
-        Ok(_) => kinds.insert(0, Kind::Java395),
+    match java::classpath(Kind::Java396) {
+        Ok(_) => kinds.insert(0, Kind::Java396),
         Err(why) => skip::not_run("TLS: chains on Java", &why),
     }
     for kind in kinds {

@@ -99,7 +99,7 @@ impl Ours {
         for line in &self.lines {
             spec = spec.cfg(line);
         }
-        Server::launch(Kind::Java395, &spec)
+        Server::launch(Kind::Java396, &spec)
     }
 
     /// Waits for a notification of a member that is as wanted.

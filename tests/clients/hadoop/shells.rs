@@ -19,7 +19,7 @@ pub fn play(field: &mut Field<'_>) {
 
 fn zkcli(field: &mut Field<'_>, servers: &str) {
     let part = "zkCli at the secure ensemble";
-    let mut command = match java::zkcli_plain(Kind::Java395, servers) {
+    let mut command = match java::zkcli_plain(Kind::Java396, servers) {
         Ok(command) => command,
         Err(why) => return skip::not_run(part, &why),
     };

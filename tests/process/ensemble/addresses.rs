@@ -91,9 +91,9 @@ fn ensemble_members_listen_on_both_ip_versions_unless_ipv4_is_preferred() {
 #[test]
 fn ensemble_java_members_reach_a_member_with_both_ip_versions() {
     let _turn = turn();
-    need!("ensemble: IPv6 beside Java", has_ipv6().and(java::classpath(Kind::Java395)));
+    need!("ensemble: IPv6 beside Java", has_ipv6().and(java::classpath(Kind::Java396)));
     // Our member has the smallest id, so every election connection to it is made by Java.
-    run(|| start(&mut named([Kind::Oxkeeper, Kind::Java395, Kind::Java395], &[], Network::add_ipv6)?));
+    run(|| start(&mut named([Kind::Oxkeeper, Kind::Java396, Kind::Java396], &[], Network::add_ipv6)?));
 }
 
 /// Limits that outlast the test's patience, so that waiting for a silent address fails it.

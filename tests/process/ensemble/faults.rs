@@ -103,7 +103,7 @@ fn ensemble_a_slow_disk_holds_nobody_up() {
     need!("ensemble: Kerberos", available());
     need!("ensemble: a slow disk", SlowDisk::possible());
     // Java's servers in the full run: what is asked of ours is no more than they do.
-    let java = Plan::of(&[Kind::Java395; 3]).secured(Security::FULL);
+    let java = Plan::of(&[Kind::Java396; 3]).secured(Security::FULL);
     for plan in [plan(), java].iter().take(rounds(1, 2)) {
         slow_disks(plan);
     }

@@ -25,7 +25,7 @@ fn series(text: &str) -> BTreeSet<String> {
 
 #[test]
 fn a_java_server_exposes_the_same_series_live() {
-    let java = need!("metrics beside Java's", start(Kind::Java395, &[]));
+    let java = need!("metrics beside Java's", start(Kind::Java396, &[]));
     let ours = start(Kind::Oxkeeper, &[]).expect("it starts");
     let (theirs, mine) = (get(java.1, "/metrics").expect("Java's"), get(ours.1, "/metrics").expect("ours"));
     let (theirs, mine) = (series(&theirs), series(&mine));
@@ -44,7 +44,7 @@ fn a_java_server_exposes_the_same_series_live() {
 
 #[test]
 fn refusals_are_those_of_javas_servlet() {
-    let java = need!("refusals of Java's metrics listener", start(Kind::Java395, &[]));
+    let java = need!("refusals of Java's metrics listener", start(Kind::Java396, &[]));
     let ours = start(Kind::Oxkeeper, &[]).expect("it starts");
     for (method, target) in [
         ("GET", "/metrics"),

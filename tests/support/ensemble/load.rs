@@ -21,7 +21,7 @@ pub enum By {
     /// Our own client.
     Rust,
     Kazoo,
-    /// Java's own client of 3.9.5.
+    /// Java's own client of 3.9.6.
     Java,
 }
 
@@ -147,7 +147,7 @@ fn source(name: &str) -> PathBuf {
 }
 
 fn java_command(site: &Site, args: &[String]) -> Result<Command, String> {
-    let mut command = java::java(Kind::Java395)?;
+    let mut command = java::java(Kind::Java396)?;
     if let Some(jaas) = site.client_jaas() {
         command.arg(format!("-Djava.security.auth.login.config={}", jaas.display()));
         command.args(site.realm().map(|r| r.java_flags()).unwrap_or_default());
