@@ -7,10 +7,11 @@
 
 use serde::Serialize;
 
-use super::layout::{is_control, push_entry, result, shown_id, znode_type};
+use super::layout::{push_entry, result, shown_id, znode_type};
 use crate::types::Acl;
 use crate::types::decision::Decision;
 use crate::types::java::{java_ip, java_iso8601};
+use crate::types::text::is_control;
 
 /// The keys, in their order.
 #[derive(Serialize)]

@@ -13,6 +13,7 @@ use std::fmt::Write as _;
 use super::json;
 use crate::types::decision::{Decision, Operation, Outcome};
 use crate::types::java::{java_ip, java_iso8601};
+use crate::types::text::is_control;
 use crate::types::{Acl, CreateMode, perms};
 
 /// How records look (`audit.layout`).
@@ -208,11 +209,6 @@ fn mrs_name(operation: Operation) -> &'static str {
         Operation::SetAcl => "setAcl znode",
         other => other.record_name(),
     }
-}
-
-/// Characters that end lines, or make a terminal do more than print.
-pub(super) fn is_control(c: char) -> bool {
-    c.is_control() || c == '\u{2028}' || c == '\u{2029}'
 }
 
 #[cfg(test)]

@@ -87,8 +87,8 @@ impl Search {
 struct Znode {
     /// The whole path, as earlier releases record it, and the shortened one.
     plain: [String; 2],
-    java: [String; 2],
-    mrs: [String; 2],
+    java: [String; 3],
+    mrs: [String; 3],
     /// A start of the path that is the same in all spellings. Lines without it need not be parsed.
     start: String,
 }
@@ -96,7 +96,9 @@ struct Znode {
 impl Znode {
     fn new(path: &str) -> Znode {
         let plain = [path.to_owned(), shorten::path(path).into_owned()];
-        let spelled = |separator| plain.each_ref().map(|path| escaped(path, separator));
+        let spelled = |separator| {
+            [escaped(&plain[0], separator), escaped(&plain[1], separator), as_in_old_files(path, separator)]
+        };
         let is_never_escaped = |c: &char| c.is_ascii_alphanumeric() || "/._-".contains(*c);
         let start = path.chars().take_while(is_never_escaped).take(200).collect();
         Znode { java: spelled('\t'), mrs: spelled('?'), plain, start }
@@ -114,6 +116,15 @@ impl Znode {
             Layout::Json => json_record(record, &self.plain),
         }
     }
+}
+
+/// Earlier releases did not escape the characters that control the direction of text.
+fn as_in_old_files(path: &str, separator: char) -> String {
+    let spell = |c: char| match c {
+        '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => c.to_string(),
+        c => escaped(&c.to_string(), separator),
+    };
+    path.chars().map(spell).collect()
 }
 
 fn text_record(fields: Fields<'_>, spellings: &[String]) -> Option<Recorded> {
@@ -221,6 +232,18 @@ mod tests {
     }
 
     #[test]
+    fn a_direction_control_is_found_as_earlier_releases_wrote_it() {
+        let path = "/a\u{202e}b";
+        let line =
+            Layout::Java.line(&Decision::new(Who::default(), Operation::SetData, Code::Ok, 0).at(path));
+        let old = line.replace("\\u202e", "\u{202e}");
+        assert_ne!(old, line);
+        for record in [line, old] {
+            assert!(text_record(Fields::of(&record), &Znode::new(path).java).is_some(), "{record}");
+        }
+    }
+
+    #[test]
     fn no_name_hides_a_record_or_reaches_the_output_unescaped() {
         let long = "long".repeat(crate::limits::AUDIT_PATH);
         let texts = [
@@ -251,7 +274,7 @@ mod tests {
                 let found = of_znode_in_all_files(&path, &znode, 10).unwrap().newest;
                 assert_eq!(found.len(), 2, "{layout:?}, {text:?}");
                 assert_eq!(found[0].operation, "writeRequest (delete)");
-                assert!(!found[1].who.contains(crate::audit::layout::is_control), "{found:?}");
+                assert!(!found[1].who.contains(crate::types::text::is_control), "{found:?}");
             }
             assert_eq!(of_znode_in_all_files(&path, "/other", 10).unwrap().newest, []);
         }

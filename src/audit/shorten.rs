@@ -8,11 +8,11 @@ use std::borrow::Cow;
 
 use sha2::{Digest as _, Sha256};
 
-use super::layout::is_control;
 use crate::limits::{
     AUDIT_ACL, AUDIT_DIGEST_NAME, AUDIT_DIGEST_NAMES, AUDIT_PATH, AUDIT_PROVEN_NAMES, AUDIT_TEXT,
 };
 use crate::types::decision::{Decision, Part};
+use crate::types::text::is_control;
 use crate::types::{Acl, Id};
 
 /// The most bytes that any layout needs for a character.

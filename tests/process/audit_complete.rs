@@ -182,7 +182,7 @@ fn the_members_files_account_for_every_znode_after_leader_kills() {
 
 #[test]
 fn writes_are_accounted_for_when_a_java_leader_is_killed() {
-    account_for_every_znode(need!("audit beside Java", audited_ensemble(Kind::Java395, true)), 1);
+    account_for_every_znode(need!("audit beside Java", audited_ensemble(Kind::Java396, true)), 1);
 }
 
 fn account_for_every_znode(mut group: Group, kills: usize) {

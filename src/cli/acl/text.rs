@@ -43,7 +43,8 @@ pub fn shown(list: &[Acl]) -> String {
 pub fn set_acl_argument(list: &[Acl]) -> Option<String> {
     let entry = |a: &Acl| format!("{}:{}:{}", a.id.scheme, a.id.id, letters(a.perms));
     let text = list.iter().map(entry).collect::<Vec<_>>().join(",");
-    let is_printable = !text.contains(char::is_control) && list.iter().all(|a| a.id.scheme != "digest");
+    let is_printable =
+        !text.contains(crate::types::text::is_control) && list.iter().all(|a| a.id.scheme != "digest");
     let (parsed, complaints) = shell::acl::parse(&text);
     (is_printable && parsed == list && complaints.is_empty()).then_some(text)
 }

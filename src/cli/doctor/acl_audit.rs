@@ -15,6 +15,7 @@ use crate::cli::acl::survey::{Survey, closed, is_open, parse_owner};
 use crate::cli::acl::text::{quoted, set_acl_argument};
 use crate::cli::tree_args::of_session;
 use crate::limits::AUDIT_IDENTITIES;
+use crate::types::text::is_control;
 use crate::types::{Acl, Id, perms};
 
 /// Most znodes in a batch.
@@ -134,6 +135,8 @@ impl OpenZnodes {
         let batch: Vec<(String, String)> = self
             .first
             .iter()
+            // The report replaces such characters, so the command would name another znode.
+            .filter(|(path, _)| !path.contains(is_control))
             .filter_map(|(path, acl)| Some((quoted(path), quoted(&set_acl_argument(&closed(acl, owner))?))))
             .collect();
         report.paste("# dry run: what is there now");
@@ -150,7 +153,7 @@ impl OpenZnodes {
             let owner = quoted(&format!("{owner}{hash}"));
             let prefix = quoted(prefix);
             report.paste(format!(
-                "# {left} more need a plan: they are beyond the first {BATCH}, or have a digest or an id with a comma"
+                "# {left} more need a plan: they are beyond the first {BATCH}, or have a digest, an id with a comma or a control character"
             ));
             report.paste(format!(
                 "oxkeeper acl audit {prefix} --server {server} --owner {owner} --plan close.jsonl"
