@@ -7,7 +7,8 @@ use std::fmt::Write as _;
 #[derive(Clone, Debug, Default)]
 pub struct Seen(BTreeMap<(i32, i32), usize>);
 
-/// Op codes and their names.
+/// Op codes that the reference replies to, and their names. The scripts also send deleteContainer (20), which it
+/// rejects without a reply.
 pub const OPS: &[(i32, &str)] = &[
     (0, "notification"),
     (1, "create"),
@@ -28,7 +29,6 @@ pub const OPS: &[(i32, &str)] = &[
     (17, "checkWatches"),
     (18, "removeWatches"),
     (19, "createContainer"),
-    (20, "deleteContainer"),
     (21, "createTTL"),
     (22, "multiRead"),
     (100, "auth"),
