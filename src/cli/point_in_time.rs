@@ -267,10 +267,7 @@ impl Touched {
         if self.paths.contains(path) {
             return true;
         }
-        if path.is_empty() {
-            return false;
-        }
-        let prefix = format!("{path}/");
+        let prefix = if path == "/" { path.to_owned() } else { format!("{path}/") };
         let mut from_prefix =
             self.paths.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
         from_prefix.next().is_some_and(|touched| touched.starts_with(&prefix))
