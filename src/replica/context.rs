@@ -3,10 +3,10 @@
 use super::conn::Conn;
 use super::input::StorageState;
 use super::observe::Event;
-use super::propose::Proposer;
+use super::propose::proposer::Proposer;
 use super::request::Source;
 use super::role::RoleState;
-use super::session::Sessions;
+use super::session::table::Sessions;
 use super::shared::Shared;
 use super::work::WorkMeter;
 use crate::types::Now;

@@ -5,9 +5,8 @@
 //! the member serves again only after a new leader has either committed or truncated them.
 
 use super::Applier;
-use super::long_steps::{InProgress, LongTxn, is_long};
+use super::in_progress::{Committed, InProgress, LongTxn, is_long};
 use super::pipeline::{Entry, Pipeline};
-use super::txn::Committed;
 use super::written::units;
 use crate::disk::Durable;
 use crate::replica::context::Context;

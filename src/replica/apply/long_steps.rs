@@ -10,74 +10,16 @@
 //! * A transaction that has begun is committed, so it is applied to its end even if the role ends.
 
 use super::Applier;
-use super::txn::{Committed, Unanswered};
+use super::in_progress::{Committed, InProgress, LongRead, LongTxn, Unanswered};
 use super::written::{parts_written, paths_deleted};
-use crate::auth::AclChecks;
 use crate::error::Code;
 use crate::limits::OUTGOING_HARD;
-use crate::proto::{MultiCursor, OpCode};
-use crate::replica::config::ReplicaConfig;
 use crate::replica::conn::Phase;
 use crate::replica::context::Context;
-use crate::replica::read::long_answer::LongAnswer;
-use crate::replica::request::{Pending, Request};
-use crate::replica::store::Store;
 use crate::replica::work::Budget;
 use crate::replica::{audit, read};
 use crate::tree::Changes;
-use crate::txn::{self, Txn, kind};
-
-/// An operation that must finish before anything else is applied or answered.
-pub(super) enum InProgress {
-    Txn(LongTxn),
-    /// The transaction is applied, and its reply waits until all its notifications are queued.
-    Notify(Unanswered),
-    Read(LongRead),
-}
-
-/// A multi, or the close of a session, that is applied in several steps.
-pub(super) struct LongTxn {
-    pub txn: Committed,
-    /// Whether all its changes are in the tree, so that only the end of the transaction is left.
-    pub is_complete: bool,
-    /// For the audit: the position in the request of the next part of a multi.
-    audited: MultiCursor,
-}
-
-impl LongTxn {
-    pub fn new(txn: Committed) -> LongTxn {
-        LongTxn { txn, is_complete: false, audited: MultiCursor::default() }
-    }
-}
-
-/// A `getEphemerals` or multi-read whose answer is built in several steps.
-pub(super) struct LongRead {
-    request: Request,
-    op: OpCode,
-    answer: LongAnswer,
-    checks: AclChecks,
-}
-
-impl LongRead {
-    pub fn new(request: Request, op: OpCode, checks: AclChecks) -> LongRead {
-        LongRead { request, op, answer: LongAnswer::default(), checks }
-    }
-}
-
-/// Whether the transaction is too large to be applied in one step.
-#[inline]
-pub(super) fn is_long(config: &ReplicaConfig, store: &Store, pending: &Pending) -> bool {
-    match &pending.record.txn {
-        Txn::Multi(_) => pending.parts() > config.portion("multi-applied-at-once"),
-        Txn::CloseSession { paths } => {
-            let ephemerals = store.tree.ephemerals_of(pending.record.header.client_id);
-            // A list that had to be cut short means many paths, or very long ones.
-            ephemerals > config.portion("large-session-ends-at-once")
-                || paths.as_deref().is_some_and(|paths| !txn::names_all(paths))
-        }
-        _ => false,
-    }
-}
+use crate::txn::{Txn, kind};
 
 impl Applier {
     /// Takes the next step of a long transaction: decodes parts, applies changes, or ends it.

@@ -1,6 +1,6 @@
 //! Collects the figures of a step, so that the observer and the shared counters are updated once and not per request.
 
-use super::Pipeline;
+use super::pipeline::Pipeline;
 use crate::replica::context::Context;
 use crate::replica::observe::{Applied, Event, Round, Work};
 use crate::replica::shared::Shared;

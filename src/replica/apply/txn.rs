@@ -1,46 +1,22 @@
 //! The way of one committed transaction: into the tree, to the watchers, and back to its client.
 
 use super::held::Claim;
-use super::long_steps::{InProgress, LongTxn, is_long};
+use super::in_progress::{Committed, InProgress, LongTxn, Unanswered, is_long};
 use super::written::{units, written};
 use super::{Applier, reply};
 use crate::error::Code;
 use crate::proto::MultiCursor;
 use crate::replica::context::Context;
-use crate::replica::observe::{Applied, SessionQueue};
+use crate::replica::observe::Applied;
 use crate::replica::request::{Pending, Source};
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
 use crate::replica::work::Budget;
 use crate::replica::{audit, session};
-use crate::tree::{self, Changes};
+use crate::tree::Changes;
 use crate::txn::{Txn, kind};
 use crate::types::stages::StageTimes;
 use crate::types::{ServerRole, SessionId};
-
-/// A transaction that has left the pipeline.
-pub(super) struct Committed {
-    pub pending: Pending,
-    /// On a learner: the session whose queue may have reads that waited for this transaction.
-    queued: Option<SessionId>,
-    /// The figures of that queue, for the metrics.
-    queue: Option<SessionQueue>,
-}
-
-impl Committed {
-    /// A transaction for which no session's queue waits.
-    pub fn new(pending: Pending) -> Committed {
-        Committed { pending, queued: None, queue: None }
-    }
-}
-
-/// A transaction that is in the tree and has no reply yet.
-pub(super) struct Unanswered {
-    pub txn: Committed,
-    pub applied: tree::Applied,
-    /// The number of outstanding changes that the transaction has made unnecessary.
-    pub changes: usize,
-}
 
 impl Applier {
     pub(super) fn apply(

@@ -10,6 +10,7 @@
 pub mod accept;
 pub mod login;
 mod login_state;
+mod reconnect;
 mod withheld;
 
 use crate::auth::sasl::Login;
@@ -209,7 +210,7 @@ pub struct Conn {
     has_large: AtomicBool,
     /// Whether the last request that went to the core has a long answer.
     long_read: AtomicBool,
-    /// Whether events that it may not read are kept: see [`withheld`].
+    /// Whether events that it may not read are kept: see [`reconnect`].
     is_reconnecting: AtomicBool,
     busy: Mutex<Option<Box<Busy>>>,
     read_only_byte: AtomicBool,

@@ -21,10 +21,12 @@ use super::context::{Context, Wakeups};
 use super::digest_state::Divergence;
 use super::input::{Input, Recovered, StorageState};
 use super::observe::{Event, Observe};
-use super::propose::{Admitter, Deferred, Proposer};
+use super::propose::proposer::Proposer;
+use super::propose::{Admitter, Deferred};
 use super::request::{Request, Source};
 use super::role::RoleState;
-use super::session::{self, Expiry, Sessions, connect, local};
+use super::session::table::Sessions;
+use super::session::{self, Expiry, connect, local};
 use super::shared::Shared;
 use super::store::Store;
 use super::work::{Rotation, Task, WorkMeter};
@@ -77,7 +79,7 @@ impl Node {
     /// A standalone node that continues from the recovered state. Every session gets a full timeout, and ephemerals
     /// without a session are deleted, as ZooKeeper does at its start.
     pub fn new(config: ReplicaConfig, recovered: Recovered, now: Now, observer: Arc<dyn Observe>) -> Node {
-        let (store, tracker) = roles::prepare_standalone(&config, recovered, now);
+        let (store, tracker) = prepare_standalone(&config, recovered, now);
         Node::with_role(Shared::new(config, store, tracker, observer), RoleState::Standalone, now)
     }
 
@@ -285,6 +287,19 @@ impl Parts<'_> {
             learner.forward_close(id);
         }
     }
+}
+
+/// Deletes the ephemerals without a session, and gives every session a full timeout.
+fn prepare_standalone(config: &ReplicaConfig, recovered: Recovered, now: Now) -> (Store, Tracker) {
+    let mut store = Store { tree: recovered.tree, sessions: recovered.sessions };
+    for orphan in store.orphans() {
+        store.tree.kill_session_directly(orphan);
+    }
+    let mut tracker = Tracker::new(config.tick, now.mono);
+    for (id, timeout) in &store.sessions {
+        tracker.track(SessionId(*id), (*timeout).max(0).unsigned_abs(), now.mono);
+    }
+    (store, tracker)
 }
 
 /// Refuses whatever would need the ensemble (`ReadOnlyRequestProcessor`).

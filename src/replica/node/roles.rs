@@ -6,9 +6,8 @@
 //!   is durable in its log.
 //! * No connection and no local session outlives a role.
 
-use super::{Node, Parts};
+use super::{Node, Parts, prepare_standalone};
 use crate::disk::Durable;
-use crate::replica::config::ReplicaConfig;
 use crate::replica::digest_state::DigestState;
 use crate::replica::input::Recovered;
 use crate::replica::role::{LeaderState, LearnerState, RoleState};
@@ -182,17 +181,4 @@ impl Node {
             self.shared.discard(silence.sessions(), silence);
         }
     }
-}
-
-/// Deletes the ephemerals without a session, and gives every session a full timeout.
-pub(super) fn prepare_standalone(config: &ReplicaConfig, recovered: Recovered, now: Now) -> (Store, Tracker) {
-    let mut store = Store { tree: recovered.tree, sessions: recovered.sessions };
-    for orphan in store.orphans() {
-        store.tree.kill_session_directly(orphan);
-    }
-    let mut tracker = Tracker::new(config.tick, now.mono);
-    for (id, timeout) in &store.sessions {
-        tracker.track(SessionId(*id), (*timeout).max(0).unsigned_abs(), now.mono);
-    }
-    (store, tracker)
 }

@@ -3,8 +3,8 @@
 //! A learner waits for the answers in the order of its requests. So every forwarded write ends in exactly one proposal,
 //! and every sync in one answer. A write that cannot be decoded or is refused becomes an error transaction.
 
-use super::open::Sender;
-use super::{Admitter, Requester, confirms_syncs, propose};
+use super::inputs::{Requester, Sender};
+use super::{Admitter, confirms_syncs, propose};
 use crate::auth::rules::{Rule, rule};
 use crate::error::Code;
 use crate::jute::Reader;

@@ -8,11 +8,11 @@
 //!   requests that needed a zxid get no reply.
 
 mod forwarded;
+mod inputs;
 mod open;
-mod proposer;
+pub mod proposer;
 
-pub use open::Deferred;
-pub use proposer::Proposer;
+pub use inputs::Deferred;
 
 use super::admit::{Admission, Admitted, Room};
 use super::apply::{Applier, Entry};
@@ -29,8 +29,8 @@ use crate::error::Code;
 use crate::proto::OpCode;
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::stages::StageTimes;
-use crate::types::{Id, Instant, SessionId, Zxid, mutant};
-use open::OpenRequest;
+use crate::types::{Instant, SessionId, Zxid, mutant};
+use inputs::{OpenRequest, Requester, Sender};
 use std::cell::OnceCell;
 use std::collections::VecDeque;
 
@@ -43,23 +43,6 @@ pub struct Admitter {
     deferred: VecDeque<Deferred>,
     /// The permission checks of the request that is being admitted.
     checks: AclChecks,
-}
-
-/// The session and the identities for which a transaction is admitted.
-#[derive(Clone, Copy)]
-struct Requester<'a> {
-    session: SessionId,
-    xid: i32,
-    /// Whether another server than the one that sent the request owns the session.
-    moved: bool,
-    identities: &'a [Id],
-}
-
-impl Requester<'_> {
-    /// For transactions that no ACL governs.
-    fn without_identity(session: SessionId, xid: i32) -> Requester<'static> {
-        Requester { session, xid, moved: false, identities: &[] }
-    }
 }
 
 impl Admitter {
@@ -121,9 +104,7 @@ impl Admitter {
     ) {
         match admitted {
             None => cx.finish_flight(&request.conn),
-            Some(Admitted::Open(multi)) => {
-                self.keep_multi_open(cx, multi, moved, open::Sender::Client(request))
-            }
+            Some(Admitted::Open(multi)) => self.keep_multi_open(cx, multi, moved, Sender::Client(request)),
             Some(Admitted::Refused(code)) => applier.answer_in_order(cx, Entry::Refused(request, code)),
             Some(Admitted::Txn(txn)) => {
                 let Request { conn, xid, record, identities, received, .. } = request;

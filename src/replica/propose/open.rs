@@ -9,58 +9,18 @@
 //! * Expiry may overtake waiting inputs, so a client that returns to its session counts as heard on arrival.
 //! * A request that is open when the role ends was never proposed and has no effect. Its client loses the connection.
 
-use super::{Admitter, Requester, propose};
+use super::inputs::{Deferred, OpenRequest, PendingClose, Requester, Sender};
+use super::{Admitter, propose};
 use crate::limits::APPLIED_CHANGES_FACTOR;
-use crate::peer::{Forwarded, Touch};
 use crate::proto::OpCode;
 use crate::replica::admit::{OpenClose, OpenMulti};
 use crate::replica::apply::Applier;
 use crate::replica::context::Context;
 use crate::replica::input::Input;
 use crate::replica::observe::{Event, Work};
-use crate::replica::request::{Request, Source};
+use crate::replica::request::Source;
 use crate::replica::session::connect::proven_session;
-use crate::types::{Id, Instant, LinkId, SessionId, mutant};
-
-/// An input that could make a transaction or move a session.
-pub enum Deferred {
-    Client(Input),
-    Forwarded { link: LinkId, request: Forwarded, auth: Vec<Id> },
-    Revalidation { link: LinkId, touch: Touch },
-}
-
-/// A request between two steps of its admission.
-pub(super) enum OpenRequest {
-    Multi { multi: Box<OpenMulti>, moved: bool, sender: Sender },
-    Close(PendingClose),
-}
-
-/// Where a multi came from.
-pub(super) enum Sender {
-    Client(Request),
-    Learner { session: SessionId, xid: i32, identities: Vec<Id> },
-}
-
-impl Sender {
-    pub fn requester(&self, moved: bool) -> Requester<'_> {
-        match self {
-            Sender::Client(Request { conn, xid, identities, .. }) => {
-                Requester { session: conn.session_id(), xid: *xid, moved, identities }
-            }
-            Sender::Learner { session, xid, identities } => {
-                Requester { session: *session, xid: *xid, moved, identities }
-            }
-        }
-    }
-}
-
-pub(super) struct PendingClose {
-    close: OpenClose,
-    session: SessionId,
-    xid: i32,
-    source: Source,
-    received: Option<Instant>,
-}
+use crate::types::{Instant, SessionId, mutant};
 
 impl Admitter {
     /// Whether a request holds the next zxid.

@@ -85,7 +85,7 @@ fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, co
         return cx.wakeups.add(&conn);
     }
     let origin = Origin::new(conn.clone(), 0, OpCode::CreateSession);
-    cx.sessions.conns.insert(id, conn.clone());
+    cx.sessions.set_holder(id, conn.clone());
     if let Some(learner) = cx.role.learner_mut() {
         conn.set_session(Session::held(id, timeout_ms, now));
         shared.begin_flight(&conn, 0);
@@ -101,7 +101,7 @@ fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, co
 /// Ids begin with the time of the start, so they can collide with older sessions if the clock was set back.
 fn unused_id(cx: &mut Context<'_>) -> SessionId {
     loop {
-        let id = cx.sessions.ids.next_id();
+        let id = cx.sessions.next_id();
         let is_tracked = cx.shared.sessions.lock().get(id).is_some();
         if !is_tracked && !cx.shared.store().sessions.contains_key(&id.0) {
             return id;
@@ -146,7 +146,7 @@ fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>) {
         return;
     }
     let id = session.id;
-    if let Some(previous) = cx.sessions.conns.get(&id).filter(|holder| holder.id != conn.id).cloned() {
+    if let Some(previous) = cx.sessions.holder(id).filter(|holder| holder.id != conn.id).cloned() {
         cx.drop_conn(&previous, "its session was taken over by another connection");
     }
     cx.shared.note(&Event::Session { id, what: SessionEvent::Renewed, conn: Some(&conn) });
@@ -158,7 +158,7 @@ fn attach(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>) {
     conn.set_session(session);
     send_response(&conn, id, cx.role.is_read_only());
     cx.wakeups.add(&conn);
-    cx.sessions.conns.insert(id, conn);
+    cx.sessions.set_holder(id, conn);
 }
 
 /// Reports the session as expired, whether it is unknown or the password is wrong.

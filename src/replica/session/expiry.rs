@@ -8,7 +8,8 @@
 //! * Only a bounded number of these closes and deletes is in flight, so that a client's write never waits for
 //!   thousands of them.
 
-use super::{Sessions, local};
+use super::local;
+use super::table::Sessions;
 use crate::limits::{
     EXPIRED_NODES_LISTED, EXPIRY_SCAN_NODES, REAPED_AT_ONCE, REAPED_UNDER_WAY, SESSIONS_AT_ONCE,
 };
@@ -106,7 +107,7 @@ impl Expiry {
         }
         cx.meter.charge(expired.len() as u64);
         for id in expired {
-            let conn = cx.sessions.conns.get(&id).map(|conn| &**conn);
+            let conn = cx.sessions.holder(id).map(|conn| &**conn);
             cx.shared.note(&Event::Session { id, what: SessionEvent::Expired, conn });
             if !local::end(cx, id) && cx.role.proposes() {
                 self.sessions.push_back(id);

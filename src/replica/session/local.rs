@@ -68,7 +68,7 @@ fn remove(cx: &mut Context<'_>, id: SessionId) -> Option<Arc<Conn>> {
     if let Some(leader) = cx.role.leader_mut() {
         leader.local_session_ended(id);
     }
-    cx.sessions.conns.remove(&id)
+    cx.sessions.take_holder(id)
 }
 
 /// Follows `QuorumZooKeeperServer.checkUpgradeSession`. TTL nodes and containers are not ephemerals.

@@ -4,6 +4,7 @@
 pub mod connect;
 mod expiry;
 pub mod local;
+pub mod table;
 
 pub use expiry::Expiry;
 
@@ -11,75 +12,22 @@ use super::conn::{Conn, Phase};
 use super::context::Context;
 use super::observe::{Event, SessionEvent};
 use super::request::{Pending, Source};
-use super::shared::Shared;
 use super::store::Store;
-use crate::limits::{CLOSES_UNDER_WAY, WATCHES_SWEPT_AT_ONCE};
-use crate::session::{EXPIRED, IdSource};
+use crate::session::EXPIRED;
 use crate::txn::Txn;
 use crate::types::{SessionId, mutant};
 use crate::watch::Watches;
-use std::collections::HashMap;
-use std::sync::Arc;
-
-pub struct Sessions {
-    ids: IdSource,
-    /// The connection that holds each session on this server.
-    conns: HashMap<SessionId, Arc<Conn>>,
-    /// Closes that the server itself has proposed and not yet applied.
-    own_closes: usize,
-    /// Whether closed connections may have left watches in the table.
-    has_unswept_watches: bool,
-}
-
-impl Sessions {
-    pub fn new(ids: IdSource) -> Sessions {
-        Sessions { ids, conns: HashMap::new(), own_closes: 0, has_unswept_watches: false }
-    }
-
-    /// The connections that hold a session.
-    pub fn conns(&self) -> impl Iterator<Item = &Arc<Conn>> {
-        self.conns.values()
-    }
-
-    pub fn own_close_proposed(&mut self) {
-        self.own_closes += 1;
-    }
-
-    /// Whether the server may propose to close one more expired session.
-    fn may_close(&self) -> bool {
-        self.own_closes < CLOSES_UNDER_WAY || mutant::on("crowd-ends-at-once")
-    }
-
-    /// Whether [`Task::WatchSweep`](super::work::Task::WatchSweep) has work.
-    pub fn has_unswept_watches(&self) -> bool {
-        self.has_unswept_watches
-    }
-
-    /// Frees a batch of the watches of closed connections.
-    pub fn sweep_watches(&mut self, shared: &Shared) {
-        if self.has_unswept_watches {
-            self.has_unswept_watches = shared.watches.lock().sweep(WATCHES_SWEPT_AT_ONCE);
-        }
-    }
-}
 
 /// Forgets a connection whose socket is closed. Returns its session if that has to end with it.
 #[must_use]
 pub fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId> {
     conn.set_phase(Phase::Closed);
     cx.shared.conns.lock().remove(&conn.id);
-    {
-        let mut watches = cx.shared.watches.lock();
-        watches.remove_connection(conn.id);
-        cx.sessions.has_unswept_watches = watches.is_unswept();
-        if mutant::on("watches-go-at-once") {
-            watches.sweep(usize::MAX);
-        }
-    }
+    cx.sessions.remove_watches(cx.shared, conn);
     let id = conn.session_id();
     // The client may have resumed the session on a new connection already.
-    cx.sessions.conns.get(&id).filter(|holder| holder.id == conn.id)?;
-    cx.sessions.conns.remove(&id);
+    cx.sessions.holder(id).filter(|holder| holder.id == conn.id)?;
+    cx.sessions.take_holder(id);
     if let Some(learner) = cx.role.learner_mut() {
         learner.connection_closed(conn);
     }
@@ -88,7 +36,7 @@ pub fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId>
 
 /// Closes the connection that holds a session on this server, if there is one.
 pub fn disconnect(cx: &mut Context<'_>, id: SessionId, why: &'static str) {
-    if let Some(conn) = cx.sessions.conns.remove(&id) {
+    if let Some(conn) = cx.sessions.take_holder(id) {
         cx.drop_conn(&conn, why);
     }
 }
@@ -104,13 +52,11 @@ pub fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
             cx.drop_conn(&conn, why);
         }
     }
-    cx.sessions.conns.clear();
-    cx.sessions.own_closes = 0;
+    cx.sessions.clear();
 
     // Freeing millions of watches here would delay the election, so another thread gets the whole table.
     let empty = Watches::with_seed(shared.config.tree.hash_seed);
     let watches = std::mem::replace(&mut *shared.watches.lock(), empty);
-    cx.sessions.has_unswept_watches = false;
     if mutant::on("watches-go-before-election") {
         cx.meter.charge(watches.count() as u64);
     }
@@ -140,7 +86,7 @@ pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &Pending)
         Txn::CloseSession { .. } => {
             store.sessions.remove(&id.0);
             if matches!(pending.source, Source::Own) {
-                cx.sessions.own_closes = cx.sessions.own_closes.saturating_sub(1);
+                cx.sessions.own_close_applied();
             }
             cx.shared.sessions.lock().remove(id);
             if let Some(leader) = cx.role.leader_mut() {
@@ -148,7 +94,7 @@ pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &Pending)
             }
             // The connection that asked for the close stays open for its reply.
             let requester = pending.origin().map(|origin| origin.conn.id);
-            if let Some(conn) = cx.sessions.conns.remove(&id).filter(|conn| Some(conn.id) != requester) {
+            if let Some(conn) = cx.sessions.take_holder(id).filter(|conn| Some(conn.id) != requester) {
                 cx.drop_conn(&conn, "its session ended");
             }
         }

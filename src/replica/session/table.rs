@@ -1,0 +1,87 @@
+//! What only the core knows of sessions and their connections.
+
+use crate::limits::{CLOSES_UNDER_WAY, WATCHES_SWEPT_AT_ONCE};
+use crate::replica::conn::Conn;
+use crate::replica::shared::Shared;
+use crate::session::IdSource;
+use crate::types::{SessionId, mutant};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+pub struct Sessions {
+    ids: IdSource,
+    /// The connection that holds each session on this server.
+    holders: HashMap<SessionId, Arc<Conn>>,
+    /// Closes that the server itself has proposed and not yet applied.
+    own_closes: usize,
+    /// Whether closed connections may have left watches in the table.
+    has_unswept_watches: bool,
+}
+
+impl Sessions {
+    pub fn new(ids: IdSource) -> Sessions {
+        Sessions { ids, holders: HashMap::new(), own_closes: 0, has_unswept_watches: false }
+    }
+
+    /// Forgets all connections and closes in flight, when the server stops serving.
+    pub(super) fn clear(&mut self) {
+        self.holders.clear();
+        self.own_closes = 0;
+        self.has_unswept_watches = false;
+    }
+
+    pub(super) fn next_id(&mut self) -> SessionId {
+        self.ids.next_id()
+    }
+
+    pub(super) fn holder(&self, id: SessionId) -> Option<&Arc<Conn>> {
+        self.holders.get(&id)
+    }
+
+    pub(super) fn set_holder(&mut self, id: SessionId, conn: Arc<Conn>) {
+        self.holders.insert(id, conn);
+    }
+
+    pub(super) fn take_holder(&mut self, id: SessionId) -> Option<Arc<Conn>> {
+        self.holders.remove(&id)
+    }
+
+    /// The connections that hold a session.
+    pub fn conns(&self) -> impl Iterator<Item = &Arc<Conn>> {
+        self.holders.values()
+    }
+
+    pub fn own_close_proposed(&mut self) {
+        self.own_closes += 1;
+    }
+
+    pub(super) fn own_close_applied(&mut self) {
+        self.own_closes = self.own_closes.saturating_sub(1);
+    }
+
+    /// Whether the server may propose to close one more expired session.
+    pub(super) fn may_close(&self) -> bool {
+        self.own_closes < CLOSES_UNDER_WAY || mutant::on("crowd-ends-at-once")
+    }
+
+    /// Disables the watches of a closed connection. [`Sessions::sweep_watches`] frees them later.
+    pub(super) fn remove_watches(&mut self, shared: &Shared, conn: &Conn) {
+        let mut watches = shared.watches.lock();
+        watches.remove_connection(conn.id);
+        self.has_unswept_watches = watches.is_unswept();
+        if mutant::on("watches-go-at-once") {
+            watches.sweep(usize::MAX);
+        }
+    }
+
+    pub fn has_unswept_watches(&self) -> bool {
+        self.has_unswept_watches
+    }
+
+    /// Frees a batch of the watches of closed connections.
+    pub fn sweep_watches(&mut self, shared: &Shared) {
+        if self.has_unswept_watches {
+            self.has_unswept_watches = shared.watches.lock().sweep(WATCHES_SWEPT_AT_ONCE);
+        }
+    }
+}
