@@ -187,7 +187,9 @@ fn every_scheme() -> Providers {
 
 fn lets_anybody_change(entry: &Acl) -> bool {
     let Id { scheme, id } = &entry.id;
-    let is_anybody = scheme == "world" || (scheme == "ip" && id.ends_with("/0"));
+    // The server reads the mask as a number, so `/00` and `/+0` match every address too.
+    let has_empty_mask = || id.split_once('/').is_some_and(|(_, bits)| bits.parse() == Ok(0_i64));
+    let is_anybody = scheme == "world" || (scheme == "ip" && has_empty_mask());
     is_anybody && entry.perms & CHANGES != 0
 }
 
@@ -264,5 +266,14 @@ mod tests {
             closed(&[acl("ip", "0.0.0.0/0", 31), acl("ip", "10.0.0.0/8", 31)], &owner),
             [acl("sasl", "hbase", 31), acl("ip", "0.0.0.0/0", 1), acl("ip", "10.0.0.0/8", 31)]
         );
+    }
+
+    #[test]
+    fn every_spelling_of_an_empty_mask_is_open() {
+        let is_network_open = |id| is_open(&[Acl { perms: perms::ALL, id: Id::new("ip", id) }]);
+        for id in ["0.0.0.0/0", "0.0.0.0/00", "10.0.0.1/+0", "::/-0"] {
+            assert!(is_network_open(id), "{id}");
+        }
+        assert!(!is_network_open("10.0.0.0/10"));
     }
 }

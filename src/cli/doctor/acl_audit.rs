@@ -96,7 +96,8 @@ struct OpenZnodes {
 
 impl OpenZnodes {
     fn add(&mut self, path: &str, acl: &[Acl]) {
-        for entry in acl.iter().filter(|entry| entry.perms == perms::ALL) {
+        // A network is no owner: it may be wide enough to leave the tree open.
+        for entry in acl.iter().filter(|entry| entry.perms == perms::ALL && entry.id.scheme != "ip") {
             let alone = std::slice::from_ref(entry);
             if !is_open(alone) && set_acl_argument(alone).is_some() {
                 count_bounded(&mut self.owners, entry.id.clone());
