@@ -172,6 +172,10 @@ fn the_root_acl_grants_snapshots_only_when_it_is_closed_and_no_role_is_configure
     assert_eq!(statuses_as_root_owner(&server, port, Acl::open()), (403, 403));
     assert_eq!(statuses_as_root_owner(&server, port, Acl::read_only()), (200, 200));
 
+    let with_operator = spec().cfg(&format!("admin.auth.operate.1=digest:{}", digest("ops:pw")));
+    let (server, port) = start(Kind::Oxkeeper, with_operator).expect("Oxkeeper");
+    assert_eq!(statuses_as_root_owner(&server, port, Acl::read_only()), (403, 403));
+
     let configured = spec().cfg(&format!("admin.auth.restore.1=digest:{}", digest("backup:pw")));
     let (server, port) = start(Kind::Oxkeeper, configured).expect("Oxkeeper");
     assert_eq!(statuses_as_root_owner(&server, port, Acl::open()), (403, 403));

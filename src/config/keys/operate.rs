@@ -36,7 +36,7 @@ table! {
         "admin.auth.digest" "zookeeper.admin.auth.digest" BOOL, "true" "" WORKS, "Take a user and password (HTTP Basic, or ZooKeeper's scheme digest) over TLS or from this machine.";
         "admin.auth.read.<n>" "zookeeper.admin.auth.read.<n>" TEXT, "" "" WORKS, "An identity that may look, as scheme:id; the id * is everybody of a scheme other than digest.";
         "admin.auth.operate.<n>" "zookeeper.admin.auth.operate.<n>" TEXT, "" "" WORKS, "An identity that may also reset numbers, set the trace mask, shed connections, end sessions and hand the leadership over.";
-        "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "An identity that may also take and restore snapshots. Super users always may. While this key is unset, so may users with every permission in the ACL of /, unless anybody can change that ACL.";
+        "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "An identity that may also take and restore snapshots. Super users always may. While no role is assigned, so may users with every permission in the ACL of /, unless anybody can change that ACL.";
     }
     Area::Metrics => {
         "metricsProvider.className" "" class(&["org.apache.zookeeper.metrics.impl.DefaultMetricsProvider", "org.apache.zookeeper.metrics.impl.NullMetricsProvider", "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"]), "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider" "" WORKS, "Where metrics go: the default keeps them for mntr, the Prometheus one also serves them over HTTP, the null one shows none.";

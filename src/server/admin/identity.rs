@@ -173,9 +173,10 @@ impl Authenticator {
     /// Whether the ACL of `/` lets this user take and restore snapshots, as it does in ZooKeeper.
     ///
     /// `/` is open on a new server, and the first client that sets its ACL looks just like an operator who does. So the
-    /// ACL only counts while `admin.auth.restore` names nobody.
+    /// ACL only counts while the configuration assigns no roles.
     pub fn rules_root(&self, known: &Known, shared: &Shared) -> bool {
-        if !self.auth.restorers.is_empty() {
+        if [&self.auth.readers, &self.auth.operators, &self.auth.restorers].iter().any(|ids| !ids.is_empty())
+        {
             return false;
         }
         let acl = shared.store().tree.get("/").map(|root| root.acl().to_vec());
