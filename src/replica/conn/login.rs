@@ -97,7 +97,6 @@ pub fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep) -> Sa
 
 fn log_in(shared: &Shared, conn: &Conn, login: Login) {
     conn.authenticate(shared, shared.config.providers.login_identities(&login));
-    conn.end_reconnect();
     let login = Arc::new(login);
     *conn.login.login.write() = Some(Arc::clone(&login));
     let principal = Some(login.principal.as_str());

@@ -5,8 +5,8 @@
 //! has finished authenticating, withheld events are kept with the ACL that denied them. Each is sent as soon as the
 //! connection gains an identity that this ACL allows.
 //!
-//! Authentication counts as finished when a SASL exchange succeeds, or when the client sends an ordinary request outside
-//! an exchange.
+//! A client may use both SASL and auth packets, in either order. So authentication counts as finished only when it sends
+//! an ordinary request outside a SASL exchange.
 
 use super::Conn;
 use super::withheld::WithheldEvents;
@@ -25,21 +25,22 @@ impl Conn {
     pub(super) fn track_reconnect(&self, op: Option<OpCode>) {
         match op {
             Some(OpCode::SetWatches | OpCode::SetWatches2) => {
-                self.is_reconnecting.store(self.login().is_none(), Ordering::Release);
+                self.is_reconnecting.store(true, Ordering::Release);
             }
-            Some(OpCode::Ping) => {}
-            _ if self.is_reconnecting.load(Ordering::Relaxed) && !self.login.is_challenged() => {
-                self.end_reconnect()
+            _ if self.is_reconnecting.load(Ordering::Relaxed) && self.has_authenticated(op) => {
+                self.with_busy(|busy| {
+                    self.is_reconnecting.store(false, Ordering::Release);
+                    busy.withheld = WithheldEvents::default();
+                });
             }
             _ => {}
         }
     }
 
-    pub(super) fn end_reconnect(&self) {
-        self.with_busy(|busy| {
-            self.is_reconnecting.store(false, Ordering::Release);
-            busy.withheld = WithheldEvents::default();
-        });
+    /// Whether a request with this op code shows that the client has finished authenticating.
+    fn has_authenticated(&self, op: Option<OpCode>) -> bool {
+        // A client that waits for its KDC may send a ping before its first token.
+        self.login().is_some() || (op != Some(OpCode::Ping) && !self.login.is_challenged())
     }
 
     /// Whether the connection may read the znode of an event. Adds the cost of the check to `work`.

@@ -98,6 +98,23 @@ fn a_client_that_authenticates_after_set_watches_gets_its_events_once() {
 }
 
 #[test]
+fn an_auth_packet_after_sasl_releases_events_too() {
+    let (mut w, _) = with_secret();
+    for is_sasl_first in [true, false] {
+        let client = w.connect();
+        if is_sasl_first {
+            log_in(&mut w, &client, "other@R");
+        }
+        set_watches(&mut w, &client, 0, &["/secret"]);
+        if !is_sasl_first {
+            log_in(&mut w, &client, "other@R");
+        }
+        add_auth(&mut w, &client, "owner:pw");
+        assert_eq!(events(&mut w, &client), MISSED, "{is_sasl_first}");
+    }
+}
+
+#[test]
 fn a_change_between_set_watches_and_authentication_is_not_lost() {
     let (mut w, owner) = with_secret();
     let client = w.connect();
