@@ -468,7 +468,11 @@ pub const AUDIT_TEXT: usize = 1 << 10;
 /// Bytes of a digest user's name in an audit record. Any client can choose one, and each part of a multi repeats it.
 pub const AUDIT_DIGEST_NAME: usize = 128;
 
-/// Bytes of digest identities after which an audit record names no further one: about a dozen ordinary names.
+/// Digest identities that an audit record names. With `audit.required` a connection may not have more, because a write's
+/// record could then lack the one that allowed it.
+pub const AUDIT_DIGEST_IDENTITIES: usize = 16;
+
+/// Bytes that the names of those identities share.
 pub const AUDIT_DIGEST_NAMES: usize = 256;
 
 /// The same for identities that the server has verified.

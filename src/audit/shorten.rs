@@ -9,7 +9,8 @@ use std::borrow::Cow;
 use sha2::{Digest as _, Sha256};
 
 use crate::limits::{
-    AUDIT_ACL, AUDIT_DIGEST_NAME, AUDIT_DIGEST_NAMES, AUDIT_PATH, AUDIT_PROVEN_NAMES, AUDIT_TEXT,
+    AUDIT_ACL, AUDIT_DIGEST_IDENTITIES, AUDIT_DIGEST_NAME, AUDIT_DIGEST_NAMES, AUDIT_PATH,
+    AUDIT_PROVEN_NAMES, AUDIT_TEXT,
 };
 use crate::types::decision::{Decision, Part};
 use crate::types::text::is_control;
@@ -49,9 +50,9 @@ pub fn path(path: &str) -> Cow<'_, str> {
 }
 
 /// An identity with a name of bounded length, and without the hash of a digest.
-fn identity(id: &Id) -> Id {
+fn identity(id: &Id, digest_name_limit: usize) -> Id {
     let name = match id.id.rsplit_once(':') {
-        Some((user, _)) if id.scheme == "digest" => format!("{}:x", text(user, AUDIT_DIGEST_NAME)),
+        Some((user, _)) if id.scheme == "digest" => format!("{}:x", text(user, digest_name_limit)),
         _ => text(&id.id, AUDIT_TEXT).into_owned(),
     };
     Id { scheme: text(&id.scheme, AUDIT_DIGEST_NAME).into_owned(), id: name }
@@ -60,16 +61,20 @@ fn identity(id: &Id) -> Id {
 /// The identities that a record names, in their original order.
 ///
 /// Anybody can add digest identities, so they have their own allowance and cannot displace an identity that was proven
-/// by SASL or TLS. The newest ones are preferred, so every identity appears at least in the record of its authentication.
+/// by SASL or TLS. Up to [`AUDIT_DIGEST_IDENTITIES`] share that allowance equally, so they cannot displace each other
+/// either. Beyond that the newest are named, so every identity appears at least in the record of its authentication.
 pub fn identities(all: &[Id]) -> Vec<Id> {
-    let mut digest_room = AUDIT_DIGEST_NAMES;
+    let mut digests = all.iter().filter(|id| id.scheme == "digest").count().min(AUDIT_DIGEST_IDENTITIES);
+    let name_limit = (AUDIT_DIGEST_NAMES / digests.max(1)).min(AUDIT_DIGEST_NAME);
     let mut proven_room = AUDIT_PROVEN_NAMES;
     let mut named = Vec::new();
     for id in all.iter().rev() {
-        let room = if id.scheme == "digest" { &mut digest_room } else { &mut proven_room };
-        if *room > 0 {
-            let id = identity(id);
-            *room = room.saturating_sub(id.scheme.len() + escaped_len(&id.id));
+        if id.scheme == "digest" && digests > 0 {
+            digests -= 1;
+            named.push(identity(id, name_limit));
+        } else if id.scheme != "digest" && proven_room > 0 {
+            let id = identity(id, name_limit);
+            proven_room = proven_room.saturating_sub(id.scheme.len() + escaped_len(&id.id));
             named.push(id);
         }
     }
@@ -88,7 +93,7 @@ fn acl(entries: &[Acl]) -> Vec<Acl> {
             shown.push(Acl { perms: 0, id: Id::new("omitted", omitted.to_string()) });
             break;
         }
-        let id = identity(&entry.id);
+        let id = identity(&entry.id, AUDIT_DIGEST_NAME);
         room =
             room.saturating_sub(escaped_len(&id.scheme) + escaped_len(&id.id) + PUNCTUATION_AND_PERMISSIONS);
         shown.push(Acl { perms: entry.perms, id });
@@ -162,6 +167,14 @@ mod tests {
         assert_eq!(named[..2], all[..2]);
         assert_eq!(named.last(), Some(&Id::new("digest", "filler199:x")));
         assert!(named.len() < 30, "{named:?}");
+    }
+
+    #[test]
+    fn long_digest_names_do_not_displace_a_short_one() {
+        let mut all = vec![Id::new("digest", "writer:hash")];
+        all.extend((1..AUDIT_DIGEST_IDENTITIES).map(|n| Id::new("digest", format!("{n:0120}:hash"))));
+        let named = identities(&all);
+        assert_eq!((named.len(), &named[0]), (all.len(), &Id::new("digest", "writer:x")));
     }
 
     #[test]

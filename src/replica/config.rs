@@ -8,7 +8,7 @@ use super::subtree_limits::SubtreeLimits;
 use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
 use crate::config::Settings;
-use crate::limits::{EVENTS_AT_ONCE, PARTS_AT_ONCE};
+use crate::limits::{AUDIT_DIGEST_IDENTITIES, EVENTS_AT_ONCE, IDENTITIES, PARTS_AT_ONCE};
 use crate::proto::ErrorCodes;
 use crate::tree::TreeConfig;
 use crate::types::{ServerId, Zxid, mutant};
@@ -52,6 +52,8 @@ pub struct ReplicaConfig {
     pub read_only_mode: bool,
     /// `linearizableSync`: a sync is answered only after a quorum has confirmed the leader.
     pub linearizable_sync: bool,
+    /// The most digest identities that a connection may add.
+    pub max_digest_identities: usize,
     /// Schemes.
     pub providers: Providers,
     /// What every session has to prove before it may ask for anything.
@@ -120,6 +122,7 @@ impl ReplicaConfig {
             local_sessions_upgrade: false,
             read_only_mode: false,
             linearizable_sync: false,
+            max_digest_identities: if s.audit.required { AUDIT_DIGEST_IDENTITIES } else { IDENTITIES },
             providers: providers(s),
             enforcement: Enforcement::of(&s.auth),
             container_interval: Duration::from_millis(u64::from(s.tree.container_check_interval_ms)),

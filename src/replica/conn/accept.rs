@@ -156,7 +156,7 @@ fn auth(shared: &Shared, conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
         None => AuthOutcome::Failed(Refusal::new(Reason::AuthRefused, "nothing but null was presented")),
     };
     match outcome {
-        AuthOutcome::Added(ids) if !conn.has_room_for(&ids) => {
+        AuthOutcome::Added(ids) if !conn.has_room_for(&ids, shared.config.max_digest_identities) => {
             let why = Refusal::new(Reason::AuthRefused, "the connection has too many identities");
             refuse_auth(shared, conn, xid, &scheme, &why)
         }

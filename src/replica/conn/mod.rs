@@ -336,11 +336,12 @@ impl Conn {
     }
 
     /// Whether these identities fit the limits for auth packets. Those that it already has take no room.
-    pub(super) fn has_room_for(&self, ids: &[Id]) -> bool {
+    pub(super) fn has_room_for(&self, ids: &[Id], max_digests: usize) -> bool {
         let held = self.identities();
         let all = || held.iter().chain(ids.iter().filter(|id| !held.contains(id)));
         let bytes: usize = all().map(|id| id.scheme.len() + id.id.len()).sum();
-        all().count() <= IDENTITIES && bytes <= IDENTITY_BYTES
+        let digests = all().filter(|id| id.scheme == "digest").count();
+        all().count() <= IDENTITIES && bytes <= IDENTITY_BYTES && digests <= max_digests
     }
 
     /// The result of a successful SASL exchange.

@@ -38,6 +38,17 @@ fn identities_of_a_connection_are_bounded() {
 }
 
 #[test]
+fn a_required_audit_allows_only_the_digest_identities_that_it_names() {
+    let mut settings = Settings::default();
+    settings.audit.required = true;
+    let most = ReplicaConfig::standalone(&settings, 1).max_digest_identities;
+    let mut w = World::new(|config| config.max_digest_identities = most);
+    let c = w.connect();
+    let added = (0..IDENTITIES).take_while(|n| prove(&mut w, &c, &format!("u{n}"))).count();
+    assert_eq!(added, crate::limits::AUDIT_DIGEST_IDENTITIES);
+}
+
+#[test]
 fn auth_entries_do_not_grow_without_bound() {
     let mut w = digests();
     let c = w.connect();
