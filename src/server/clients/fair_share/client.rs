@@ -220,7 +220,7 @@ impl State {
         let (turn, what) = match (self.pending_watches.fit(new, usage(), limit), new) {
             (Fit::Yes, _) => return None,
             (Fit::Undecided, _) => return Some(Turn::NotBefore(now + Duration::from_millis(BUSY_RETRY_MS))),
-            (Fit::No, NewWatches::Set(_)) => (Turn::Refused, "a session has as many watches as it may"),
+            (Fit::No, NewWatches::Set { .. }) => (Turn::Refused, "a session has as many watches as it may"),
             (Fit::No, NewWatches::Restored(_)) => {
                 (Turn::Disconnect, "a connection that restores too many watches is closed")
             }

@@ -3,9 +3,13 @@
 //! Requests are judged as the node's decoder reads them, never by their raw bytes: the two must not disagree about an
 //! unusual encoding. A request that cannot be decoded sets no watch, and the node refuses it.
 
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
+
 use super::meter::Cost;
 use super::watches::NewWatches;
 use crate::proto::{AddWatchMode, OpCode, Request, RequestHeader};
+use crate::watch::WatchKind;
 
 /// What one request asks.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -51,12 +55,23 @@ pub fn asked(body: &[u8], with_paths: bool) -> Asked {
 }
 
 fn new_watches(request: &Request<'_>) -> Option<NewWatches> {
+    // The keys are secret, so a client cannot make two watches count as one.
+    static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    let set = |entries, kind: WatchKind, path: &str| NewWatches::Set {
+        entries,
+        key: HASHER.hash_one((kind as u8, path)),
+    };
     match request {
-        Request::Exists { watch, .. }
-        | Request::GetData { watch, .. }
-        | Request::GetChildren { watch, .. } => watch.then_some(NewWatches::Set(1)),
-        Request::AddWatch { mode: AddWatchMode::Persistent, .. } => Some(NewWatches::Set(2)),
-        Request::AddWatch { mode: AddWatchMode::PersistentRecursive, .. } => Some(NewWatches::Set(1)),
+        Request::Exists { path, watch } | Request::GetData { path, watch } => {
+            watch.then(|| set(1, WatchKind::Data, path))
+        }
+        Request::GetChildren { path, watch, .. } => watch.then(|| set(1, WatchKind::Child, path)),
+        Request::AddWatch { path, mode: AddWatchMode::Persistent } => {
+            Some(set(2, WatchKind::Persistent, path))
+        }
+        Request::AddWatch { path, mode: AddWatchMode::PersistentRecursive } => {
+            Some(set(1, WatchKind::Recursive, path))
+        }
         Request::SetWatches(lists) => {
             let one_shot = lists.data.len() + lists.exist.len() + lists.child.len();
             let entries = one_shot + 2 * lists.persistent.len() + lists.recursive.len();

@@ -5,13 +5,15 @@
 //! may fail or repeat a watch, so they are no reason to refuse: a request that might not fit waits until the earlier
 //! ones are answered, and is then judged by the table.
 
+use std::collections::HashSet;
+
 use crate::limits::RESTORED_WATCHES_FACTOR;
 
 /// The entries that a request may add to the watch tables. A persistent watch has one in each of the two tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NewWatches {
-    /// A read with the watch flag, or addWatch.
-    Set(u64),
+    /// A read with the watch flag, or addWatch. Requests for the same watch have the same `key`.
+    Set { entries: u64, key: u64 },
     /// setWatches.
     Restored(u64),
 }
@@ -38,19 +40,26 @@ pub struct WatchUsage {
 
 /// An upper bound on the watches that a connection's requests in flight will add.
 #[derive(Debug, Default)]
-pub struct PendingWatches(u64);
+pub struct PendingWatches {
+    entries: u64,
+    /// The watches that `entries` includes. Setting one of them again adds nothing.
+    keys: HashSet<u64>,
+}
 
 impl PendingWatches {
     /// Judges a request against `limit`.
     pub fn fit(&mut self, new: NewWatches, usage: WatchUsage, limit: u64) -> Fit {
         if usage.is_idle {
-            self.0 = 0;
+            *self = PendingWatches::default();
+        }
+        if matches!(new, NewWatches::Set { key, .. } if self.keys.contains(&key)) {
+            return Fit::Yes;
         }
         let fits_beside = |held: u64| match new {
-            NewWatches::Set(_) => held < limit,
+            NewWatches::Set { entries, .. } => held + entries <= limit,
             NewWatches::Restored(entries) => held + entries <= limit.saturating_mul(RESTORED_WATCHES_FACTOR),
         };
-        if fits_beside(usage.registered + self.0) {
+        if fits_beside(usage.registered + self.entries) {
             Fit::Yes
         } else if fits_beside(usage.registered) {
             Fit::Undecided
@@ -61,8 +70,10 @@ impl PendingWatches {
 
     /// Counts a request that will be passed to the node.
     pub fn add(&mut self, new: NewWatches) {
-        let (NewWatches::Set(entries) | NewWatches::Restored(entries)) = new;
-        self.0 += entries;
+        match new {
+            NewWatches::Set { key, .. } if !self.keys.insert(key) => {}
+            NewWatches::Set { entries, .. } | NewWatches::Restored(entries) => self.entries += entries,
+        }
     }
 }
 
@@ -72,15 +83,17 @@ mod tests {
 
     #[test]
     fn requests_in_flight_delay_a_watch_and_only_registered_watches_refuse_it() {
-        let one = NewWatches::Set(1);
+        let one = |key| NewWatches::Set { entries: 1, key };
         let busy = |registered| WatchUsage { is_idle: false, registered };
         let mut pending = PendingWatches::default();
-        for _ in 0..2 {
-            assert_eq!(pending.fit(one, busy(1), 3), Fit::Yes);
-            pending.add(one);
+        for key in [1, 1, 1, 2, 1, 2] {
+            assert_eq!(pending.fit(one(key), busy(1), 3), Fit::Yes);
+            pending.add(one(key));
         }
-        assert_eq!(pending.fit(one, busy(1), 3), Fit::Undecided);
-        assert_eq!(pending.fit(one, busy(3), 3), Fit::No);
-        assert_eq!(pending.fit(one, WatchUsage { is_idle: true, registered: 2 }, 3), Fit::Yes);
+        assert_eq!(pending.fit(one(3), busy(1), 3), Fit::Undecided);
+        assert_eq!(pending.fit(one(3), busy(3), 3), Fit::No);
+        let idle = WatchUsage { is_idle: true, registered: 2 };
+        assert_eq!(pending.fit(one(3), idle, 3), Fit::Yes);
+        assert_eq!(pending.fit(NewWatches::Set { entries: 2, key: 4 }, idle, 3), Fit::No);
     }
 }
