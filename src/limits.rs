@@ -276,6 +276,10 @@ pub const STORAGE_READ_BUFFER: usize = 1 << 20;
 /// that claims more is damaged.
 pub const SNAPSHOT_RECORD_BYTES: usize = 1 << 30;
 
+/// Entries of one ACL in a snapshot. A request of the default size holds 60,000; this many need a `jute.maxbuffer` of
+/// 16 MiB. In memory an entry takes several times its size in the file, and a long list compresses to almost nothing.
+pub const SNAPSHOT_ACL_ENTRIES: usize = 1 << 20;
+
 /// A compressed snapshot that unpacks to more than this many times its size, plus [`SNAPSHOT_UNVERIFIED_BYTES`], is
 /// verified in constant memory before more of it is loaded. That unpacks it twice, so usual ratios stay below this one.
 pub const SNAPSHOT_UNVERIFIED_RATIO: u64 = 32;

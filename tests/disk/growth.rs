@@ -207,6 +207,17 @@ fn claims_of_a_compressed_snapshot_are_not_believed() {
 }
 
 #[test]
+fn an_overlong_acl_is_damage_even_with_a_right_checksum() {
+    need!("disk: cost of readers", has("python3"));
+    let home = Dir::new("long-acl");
+    let acl = vec![Acl { perms: 0, id: Id::default() }; oxkeeper::limits::SNAPSHOT_ACL_ENTRIES + 1];
+    write_snapshot(home.path(), "snapshot.0.gz", &gzip(&snapshot_of(&[], &[(1, acl)], &[])));
+    let cost = measure(home.path(), "fsck data");
+    assert!(cost.status != 0 && cost.tail.contains("snapshot.0.gz"), "{cost:?}");
+    assert!(cost.tail.contains("entries, more than"), "{cost:?}");
+}
+
+#[test]
 fn a_sound_snapshot_is_loaded_however_well_it_compresses() {
     need!("disk: cost of readers", has("python3"));
     let home = Dir::new("zeros");

@@ -5,7 +5,7 @@
 //! * What the ACL does not let the caller see is not in [`Znode`]; this module decides nothing about rights.
 
 use super::html::{Cell, encode, escape, facts, heading, note, table};
-use crate::limits::{CONSOLE_ANCESTOR_BYTES, CONSOLE_JSON_DEPTH};
+use crate::limits::{CONSOLE_ANCESTOR_BYTES, CONSOLE_JSON_DEPTH, CONSOLE_ROWS};
 use crate::types::decision::RecordsOfZnode;
 use crate::types::java::java_iso8601;
 use crate::types::{Acl, Stat, perms};
@@ -228,13 +228,17 @@ fn hex(data: &[u8]) -> String {
 }
 
 fn acl_table(acl: &[Acl]) -> String {
-    let rows = acl.iter().map(|entry| {
+    let rows = acl.iter().take(CONSOLE_ROWS).map(|entry| {
         let open = entry.id.scheme == "world" && entry.perms & !perms::READ != 0;
         let id = format!("{}:{}", entry.id.scheme, entry.id.id);
         let who = if open { Cell::State(false, id) } else { Cell::text(id) };
         vec![who, Cell::text(letters(entry.perms)), Cell::text(in_words(entry))]
     });
-    table(&["Identity", "Rights", "In words"], &rows.collect::<Vec<_>>())
+    let mut html = table(&["Identity", "Rights", "In words"], &rows.collect::<Vec<_>>());
+    if acl.len() > CONSOLE_ROWS {
+        html.push_str(&note(&format!("{CONSOLE_ROWS} of {} entries are shown", acl.len())));
+    }
+    html
 }
 
 /// What an entry allows, as one would say it.
@@ -339,6 +343,13 @@ mod tests {
             "{html}"
         );
         assert!(html.len() < 10 * parent.len(), "{}", html.len());
+    }
+
+    #[test]
+    fn a_long_acl_is_cut_and_says_so() {
+        let html = acl_table(&vec![Acl::open(); 5 * CONSOLE_ROWS]);
+        assert_eq!(html.matches("world:anyone").count(), CONSOLE_ROWS);
+        assert!(html.contains("entries are shown"));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 use super::Refusal;
 use crate::error::Code;
+use crate::limits::SNAPSHOT_ACL_ENTRIES;
 use crate::replica::config::ReplicaConfig;
 use crate::types::Acl;
 
@@ -31,15 +32,12 @@ impl Room {
         Ok(())
     }
 
-    /// Reserves room for an ACL. An ACL that no reply to `getACL` could hold is refused too.
+    /// Reserves room for an ACL. An ACL that no reply to `getACL` or no snapshot could hold is refused too.
     #[inline]
     pub(super) fn reserve_acl(&mut self, config: &ReplicaConfig, acl: &[Acl]) -> Result<(), Refusal> {
         let entries: usize = acl.iter().map(|entry| 12 + entry.id.scheme.len() + entry.id.id.len()).sum();
-        self.0 = self
-            .0
-            .checked_sub(4 + entries)
-            .filter(|_| entries <= config.max_request)
-            .ok_or(Code::InvalidAcl)?;
+        let is_readable = entries <= config.max_request && acl.len() <= SNAPSHOT_ACL_ENTRIES;
+        self.0 = self.0.checked_sub(4 + entries).filter(|_| is_readable).ok_or(Code::InvalidAcl)?;
         Ok(())
     }
 

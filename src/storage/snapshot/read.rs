@@ -13,7 +13,8 @@ use super::{MAGIC, SEAL, VERSION, ZxidDigest};
 use crate::disk::{Disk, DiskFile};
 use crate::jute::Reader;
 use crate::limits::{
-    SNAPSHOT_RECORD_BYTES, SNAPSHOT_UNVERIFIED_BYTES, SNAPSHOT_UNVERIFIED_RATIO, STORAGE_READ_BUFFER,
+    SNAPSHOT_ACL_ENTRIES, SNAPSHOT_RECORD_BYTES, SNAPSHOT_UNVERIFIED_BYTES, SNAPSHOT_UNVERIFIED_RATIO,
+    STORAGE_READ_BUFFER,
 };
 use crate::storage::error::{Result, StorageError};
 use crate::storage::names::SnapshotFile;
@@ -324,8 +325,14 @@ impl<R: Read> Window<'_, R> {
 
     /// Bytes of the ACL table's entry that begins here; all of them are in the window.
     fn acl_len(&mut self) -> Result<usize> {
+        let entries = self.length_at(8)?;
+        if entries > SNAPSHOT_ACL_ENTRIES {
+            return Err(
+                self.damage(format!("an ACL has {entries} entries, more than {SNAPSHOT_ACL_ENTRIES}"))
+            );
+        }
         let mut len = 12;
-        for _ in 0..self.length_at(8)? {
+        for _ in 0..entries {
             len += 4;
             len += 4 + self.length_at(len)?;
             len += 4 + self.length_at(len)?;
