@@ -353,6 +353,19 @@ old_kerberos() {
         not_had old-krb5 "$(tail -n 1 "$CACHE/old-krb5.log")"
 }
 
+# --- Ruff: the linter of the Python files --------------------------------------------------------
+
+python_linter() {
+    local ruff=ruff==0.17.8
+    grep -qsxF $ruff "$CACHE/ruff/.complete" && return 0
+    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had ruff "offline"; return 0; }
+    rm -rf "$CACHE/ruff"
+    if "$CACHE/venv/bin/pip" install -q --disable-pip-version-check --target "$CACHE/ruff" $ruff < /dev/null > "$CACHE/ruff.log" 2>&1
+    then echo $ruff > "$CACHE/ruff/.complete"
+    else not_had ruff "pip could not fetch it, see $CACHE/ruff.log"
+    fi
+}
+
 # --- go ----------------------------------------------------------------------------------------
 
 [ "$MODE" = test ] || lacking_for_build
@@ -366,6 +379,7 @@ install_packages || { [ "$needed_to_build" = 0 ] || failed=1; }
 if for_tests; then
     java_peers
     kazoo
+    python_linter
     c_sasl
     rust_client
     prometheus_tools
