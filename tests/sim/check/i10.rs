@@ -42,11 +42,6 @@ impl Check for Sessions {
             Seen::Heard { who, session } => {
                 self.heard.insert((*who, *session), view.now);
             }
-            Seen::Arrived { who, packet, .. } if view.book.pages[*who].role == ServerRole::Leader => {
-                for session in sessions(packet) {
-                    self.heard.insert((*who, session), view.now);
-                }
-            }
             Seen::Role { who, change } if change.role == ServerRole::Leader && change.serving => {
                 self.leads_again(*who, change.epoch, view.now);
             }
@@ -146,7 +141,7 @@ impl Sessions {
 }
 
 /// Sessions that a packet tells the leader of.
-fn sessions(packet: &Packet) -> Vec<i64> {
+pub fn sessions_in(packet: &Packet) -> Vec<i64> {
     let Some(data) = &packet.data else { return Vec::new() };
     let mut r = Reader::new(data);
     match packet.kind {

@@ -23,6 +23,8 @@ mod i13;
 mod i14;
 mod i15;
 
+pub use i10::sessions_in;
+
 use crate::book::Book;
 use crate::clients::{Client, Sent};
 use crate::heap::Time;
@@ -103,7 +105,7 @@ pub enum Seen<'a> {
         /// Digests that recovery found to differ.
         differences: usize,
     },
-    /// A client's frame was handled by a member.
+    /// A member hears of a session that it has not yet decided to end: from its client, or as leader from a learner.
     Heard {
         /// The member.
         who: Who,

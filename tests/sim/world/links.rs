@@ -9,7 +9,7 @@ use super::dials::Purpose;
 use super::members::{Link, Process};
 use super::{Event, World};
 use crate::book::id;
-use crate::check::Seen;
+use crate::check::{Seen, sessions_in};
 use crate::heap::{MS, SECOND};
 use crate::history::upto;
 use crate::net::{Port, Who};
@@ -18,7 +18,7 @@ use oxkeeper::driver::{NotReceived, SnapshotReceiver, SnapshotSender};
 use oxkeeper::peer::codec::write_packet;
 use oxkeeper::peer::{Heartbeat, Notification, Packet, PacketKind};
 use oxkeeper::replica::member::{LinkItem, MemberInput, OpenSnapshot};
-use oxkeeper::types::{LinkId, Zxid};
+use oxkeeper::types::{LinkId, ServerRole, Zxid};
 use std::hash::Hash;
 
 /// Largest payload of a packet.
@@ -308,6 +308,9 @@ impl World {
                 self.book.pages[who].promised = packet.zxid.epoch();
             }
             self.see(&Seen::Arrived { who, pipe, packet: &packet });
+            if self.book.pages[who].role == ServerRole::Leader {
+                sessions_in(&packet).into_iter().for_each(|session| self.hear_session(who, session));
+            }
             let now = self.now(who);
             match &mut self.machines[who].process {
                 Some(p) if one_of_many => p.member.handle_commit_of_many(LinkId(link), packet, now),

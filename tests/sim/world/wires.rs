@@ -15,7 +15,7 @@ use oxkeeper::jute::Reader;
 use oxkeeper::proto::{ConnectResponse, ReplyHeader, WatcherEvent, xid};
 use oxkeeper::replica::member::MemberInput;
 use oxkeeper::replica::{Accepted, Conn, Input, Wake, accept};
-use oxkeeper::types::ConnId;
+use oxkeeper::types::{ConnId, SessionId};
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -136,8 +136,18 @@ impl World {
         }
         let Some(conn) = w.conn.clone().filter(|_| self.alive(who, life)) else { return };
         let session = conn.session_id().0;
-        self.see(&Seen::Heard { who, session });
+        self.hear_session(who, session);
         self.hand_in(wire, &conn, &body);
+    }
+
+    /// Expiry is final as soon as it is decided, although its transaction may follow some steps later. What arrives in
+    /// between does not count as a sign of life.
+    pub(super) fn hear_session(&mut self, who: Who, session: i64) {
+        let Some(process) = &self.machines[who].process else { return };
+        let status = process.member.node().shared().with_sessions(|all| all.get(SessionId(session)));
+        if !status.is_some_and(|status| status.is_closing) {
+            self.see(&Seen::Heard { who, session });
+        }
     }
 
     /// The first frame: only a member that serves takes it.
