@@ -59,6 +59,8 @@ pub struct MemberWorker<D: Disk> {
     last: Durable<Zxid>,
     /// A committed zxid that [`MemberWorker::refresh`] has yet to record.
     committed: Option<Zxid>,
+    /// The committed zxid that it recorded last.
+    recorded: Zxid,
     /// The failure was told.
     told: bool,
     /// How the storage is, as it was told last: that there is room again is told whatever had none.
@@ -102,6 +104,7 @@ impl<D: Disk> MemberWorker<D> {
             installed: None,
             last,
             committed: None,
+            recorded: Zxid::ZERO,
             told: false,
             said: StorageState::Good,
             starved: false,
@@ -277,6 +280,9 @@ impl<D: Disk> MemberWorker<D> {
                 self.worker.storage().preserve(generation).map(DiskDone::Preserved)
             }
             DiskOp::Copy(last) => self.worker.storage().copy(last).map(DiskDone::Preserved),
+            DiskOp::CopyIfPossible(last) => {
+                Ok(DiskDone::TailKept(self.worker.storage().copy(last).map_err(|e| e.to_string())))
+            }
             DiskOp::KeepTail(ref tail) => {
                 Ok(DiskDone::TailKept(self.worker.storage().keep_tail(tail).map_err(|e| e.to_string())))
             }
@@ -367,8 +373,12 @@ impl<D: Disk> MemberWorker<D> {
         if self.worker.failure().is_some() {
             return;
         }
+        // A standalone server commits whatever it logs. The record protects that when it later joins an ensemble.
+        if self.epochs.is_none() && *self.last.get() != self.recorded {
+            self.committed = Some(*self.last.get());
+        }
         match self.worker.storage_mut().refresh(self.committed) {
-            Ok(()) => self.committed = None,
+            Ok(()) => self.recorded = self.committed.take().unwrap_or(self.recorded),
             Err(e) if e.is_full() => {}
             Err(e) => self.worker.fail(e),
         }

@@ -126,6 +126,20 @@ fn operations_are_answered_in_order_and_appends_together() {
 }
 
 #[test]
+fn a_standalone_server_records_its_whole_log_as_committed() {
+    let disk = MemDisk::new();
+    open(&disk).ask([vec![DiskOp::Accepted(3), DiskOp::Current(3)], appends(epoch(3, 1..=2))].concat());
+    let found = start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 4).unwrap();
+    assert_eq!(found.start.storage.committed(), Zxid::ZERO);
+    let policy = SnapshotPolicy::new(&Default::default(), 1);
+    let mut worker =
+        MemberWorker::standalone(found.start.storage, found.promises.last, policy, member_rules());
+    worker.handle(&mut appends(epoch(3, 3..=4)));
+    worker.refresh();
+    assert_eq!(worker.storage().committed(), Zxid::new(3, 4));
+}
+
+#[test]
 fn a_truncation_hands_back_the_database_of_that_point() {
     let mut rig = open(&MemDisk::new());
     rig.ask(appends(epoch(1, 1..=9)));

@@ -25,6 +25,8 @@ pub enum DiskOp {
     Preserve(Generation),
     /// Copy the history aside, which ends at this zxid, because the leader may lack committed transactions of it.
     Copy(Zxid),
+    /// Like [`DiskOp::Copy`], as a precaution. Failing to make the copy is no failure of the disk.
+    CopyIfPossible(Zxid),
     /// Save these transactions, which are about to be removed from the log. Failing to do so is no failure of the disk.
     KeepTail(Vec<Proposal>),
     /// The log is committed up to here. This is recorded later, without a sync, and is not answered.
@@ -89,7 +91,7 @@ pub enum DiskDone {
     Kept(Result<PathBuf, String>),
     /// To [`DiskOp::Preserve`] and [`DiskOp::Copy`]: where the copy is.
     Preserved(PathBuf),
-    /// To [`DiskOp::KeepTail`]: where the transactions are, or why they could not be saved.
+    /// To [`DiskOp::KeepTail`] and [`DiskOp::CopyIfPossible`]: where the transactions are, or why they could not be saved.
     TailKept(Result<PathBuf, String>),
     /// To [`DiskOp::Settle`].
     Settled {

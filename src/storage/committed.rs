@@ -30,6 +30,7 @@ pub(super) fn write<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> io::Result<()
     if disk.exists(&path)? {
         disk.open_write(&path)?.write_all_at(text.as_bytes(), 0)
     } else {
+        disk.create_dir_all(&dirs.own())?;
         disk.replace(&path, text.as_bytes()).map(drop)
     }
 }

@@ -55,10 +55,10 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
                 path.display()
             ),
             DiskDone::TailKept(Ok(path)) => {
-                info!("the leader replaces the end of the log; a copy is in {}", path.display());
+                info!("the leader replaces local transactions; a copy is in {}", path.display());
             }
             DiskDone::TailKept(Err(why)) => {
-                warn!("the leader replaces the end of the log, and no copy is kept: {why}")
+                warn!("the leader replaces local transactions, and no copy is kept: {why}")
             }
             DiskDone::Kept(Ok(path)) => error!("the evidence of the difference is in {}", path.display()),
             DiskDone::Kept(Err(why)) => warn!("the evidence of the difference is not kept: {why}"),

@@ -17,7 +17,7 @@
 
 use super::warning::Refusal;
 use crate::limits::COMMIT_RECORD_MS;
-use crate::peer::{Notification, PeerState};
+use crate::peer::{Notification, PeerState, Position};
 use crate::types::{Instant, ServerId, Zxid, mutant};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,6 +37,8 @@ pub enum Judgement {
     Follow,
     /// The leader lacks committed transactions because an operator restored a backup.
     Restored,
+    /// The leader lacks committed transactions, but may only be slow to apply them. The learner tries again.
+    Retry(Refusal),
     Refuse(Refusal),
 }
 
@@ -53,8 +55,8 @@ pub struct Committed {
     next_record: Instant,
     /// For each voter that said it leads: its epoch, and the end of its history when it was elected.
     elected_with: BTreeMap<ServerId, (i64, Zxid)>,
-    /// The epoch of a leader that is older than the bound, and when the member first met it.
-    outdated_leader: Option<(u32, Instant)>,
+    /// The epoch of a leader that may lack transactions only for a moment, and when the member first met it.
+    doubted_leader: Option<(u32, Instant)>,
     /// The first refusal since the member last adopted an epoch.
     refusal: Option<Refusal>,
 }
@@ -62,7 +64,8 @@ pub struct Committed {
 impl Committed {
     /// `recorded` is the bound found on disk, and `last` the end of the log.
     pub fn new(recorded: Zxid, last: Zxid) -> Committed {
-        // Only a standalone server writes transactions of epoch 0, and it commits whatever it logs.
+        // Only a standalone server writes transactions of epoch 0, and it commits whatever it logs. This also covers one
+        // that kept no record, such as ZooKeeper.
         let upto = if last.epoch() == 0 { last } else { recorded };
         Committed { upto, ..Committed::default() }
     }
@@ -120,7 +123,7 @@ impl Committed {
     /// The member has adopted an epoch, so it has found a leader that it accepts.
     pub fn adopted(&mut self) {
         self.refusal = None;
-        self.outdated_leader = None;
+        self.doubted_leader = None;
     }
 
     /// Remembers where the history of a leader ended at its election, if `note` is such a leader's own notification.
@@ -130,7 +133,8 @@ impl Committed {
         }
     }
 
-    /// Judges the epoch that a leader proposes. A leader has no transaction of an epoch after its own.
+    /// Judges the epoch that a leader proposes. A leader has no transaction of an epoch after its own, and a quorum has
+    /// left it if this member has adopted a later one.
     ///
     /// A deposed leader can be met for a moment, through notifications that were delayed. It soon loses its quorum, so only
     /// one that still leads after `patience` must have been elected by members that lost their data.
@@ -138,30 +142,39 @@ impl Committed {
         &mut self,
         leader: ServerId,
         epoch: u32,
+        own: Position,
         patience: Duration,
         now: Instant,
     ) -> Option<Refusal> {
-        if epoch >= self.upto.epoch() {
+        if epoch >= self.upto.epoch().max(own.epoch) || own.last <= Zxid::ZERO {
             return None;
         }
-        self.outdated_leader.take_if(|(known, _)| *known != epoch);
-        let (_, since) = *self.outdated_leader.get_or_insert((epoch, now));
-        (now >= since + patience).then_some(Refusal { leader, epoch, committed: self.upto })
+        // Adopting an epoch commits the history that came with it, even if no bound was recorded.
+        let committed = if self.upto > Zxid::ZERO { self.upto } else { own.last };
+        self.has_doubted(epoch, patience, now).then_some(Refusal { leader, epoch, committed })
     }
 
-    /// Decides whether the leader has everything up to the bound. `current` is this member's `currentEpoch`.
-    pub fn judge(&self, offer: Offer, current: u32) -> Judgement {
-        let refuse =
-            Judgement::Refuse(Refusal { leader: offer.leader, epoch: offer.epoch, committed: self.upto });
-        // The bound came from this very leader, so the leader has it. The comparison below could say otherwise: a
-        // ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may name an earlier zxid.
-        if self.source == Some((offer.leader, offer.epoch)) || mutant::on("lacking-leader-followed") {
+    /// Whether the leader of `epoch` has been in doubt for `patience`. The first call starts that time.
+    pub fn has_doubted(&mut self, epoch: u32, patience: Duration, now: Instant) -> bool {
+        self.doubted_leader.take_if(|(known, _)| *known != epoch);
+        let (_, since) = *self.doubted_leader.get_or_insert((epoch, now));
+        now >= since + patience
+    }
+
+    /// Decides whether the leader has everything up to the bound. `own` is this member's `currentEpoch` and last zxid.
+    pub fn judge(&self, offer: Offer, own: Position) -> Judgement {
+        if mutant::on("lacking-leader-followed") {
             return Judgement::Follow;
         }
+        let refusal = Refusal { leader: offer.leader, epoch: offer.epoch, committed: self.upto };
+        let refuse = Judgement::Refuse(refusal);
         // A notification with another epoch belongs to an earlier election.
         let note = self.elected_with.get(&offer.leader).filter(|(epoch, _)| *epoch == i64::from(offer.epoch));
-        // If the bound lies in the leader's own epoch, the leader proposed it after its election.
-        let elected_with = note.map(|(_, zxid)| *zxid).filter(|_| offer.epoch > self.upto.epoch());
+        // The election says nothing about a member that has followed this leader since. Its bound either comes from that
+        // leader, or is out of date: another implementation may have restored a backup without removing the record.
+        let is_source = self.source == Some((offer.leader, offer.epoch));
+        let has_followed = is_source || offer.epoch <= self.upto.epoch() || offer.epoch == own.last.epoch();
+        let elected_with = note.map(|(_, zxid)| *zxid).filter(|_| !has_followed);
         // Each of the two facts limits how far the leader's history can contain this member's. With neither there is no
         // evidence, and a DIFF removes nothing.
         let Some(reach) = elected_with.into_iter().chain(offer.ends_at).min() else {
@@ -179,9 +192,14 @@ impl Committed {
         if reach >= self.upto {
             return Judgement::Follow;
         }
+        // A ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may name an earlier zxid
+        // than it has committed itself. The same id and epoch prove nothing, though: wiped members start at epoch 1 again.
+        if is_source && reach.epoch() == offer.epoch {
+            return Judgement::Retry(refusal);
+        }
         // `oxkeeper restore` writes an epoch above all earlier ones, and the first leader takes the one after that. A
         // leader that began without data was not restored, and neither was one whose history has been refused before.
-        let is_restored = current > 0 && reach > Zxid::ZERO && offer.epoch.saturating_sub(current) >= 2;
+        let is_restored = own.epoch > 0 && reach > Zxid::ZERO && offer.epoch.saturating_sub(own.epoch) >= 2;
         if is_restored && self.refusal.is_none() { Judgement::Restored } else { refuse }
     }
 }
@@ -191,12 +209,13 @@ mod tests {
     use super::*;
 
     const LEADER: ServerId = ServerId(2);
+    const OWN: Position = Position { epoch: 5, last: Zxid::new(5, 20) };
 
     /// A member that has committed 0x500000010 judges a leader of `epoch`.
     fn judge(epoch: u32, elected_with: Option<(i64, Zxid)>, ends_at: Option<Zxid>) -> Judgement {
         let mut committed = Committed::new(Zxid::new(5, 16), Zxid::new(5, 20));
         committed.elected_with.extend(elected_with.map(|note| (LEADER, note)));
-        committed.judge(Offer { leader: LEADER, epoch, ends_at }, 5)
+        committed.judge(Offer { leader: LEADER, epoch, ends_at }, OWN)
     }
 
     fn refused(epoch: u32) -> Judgement {
@@ -226,7 +245,7 @@ mod tests {
         let mut committed = Committed::new(Zxid::new(5, 16), Zxid::new(5, 20));
         let mut is_refused = |epoch, millis| {
             committed
-                .judge_epoch(LEADER, epoch, Duration::from_secs(10), Instant::from_millis(millis))
+                .judge_epoch(LEADER, epoch, OWN, Duration::from_secs(10), Instant::from_millis(millis))
                 .is_some()
         };
         assert!(!is_refused(4, 0));
@@ -234,6 +253,34 @@ mod tests {
         assert!(!is_refused(1, 29_999));
         assert!(is_refused(1, 30_000));
         assert!(!is_refused(5, 60_000));
+    }
+
+    #[test]
+    fn the_leader_that_gave_the_bound_may_lag_but_never_truncates_it() {
+        let mut committed = Committed::new(Zxid::ZERO, OWN.last);
+        committed.raise(Zxid::new(5, 16), (LEADER, 5));
+        let judge = |end| committed.judge(Offer { leader: LEADER, epoch: 5, ends_at: Some(end) }, OWN);
+        assert_eq!(judge(Zxid::new(5, 16)), Judgement::Follow);
+        assert!(matches!(judge(Zxid::new(5, 15)), Judgement::Retry(_)));
+        assert_eq!(judge(Zxid::ZERO), refused(5));
+    }
+
+    #[test]
+    fn a_bound_from_before_a_restore_does_not_refuse_the_leader_that_wrote_the_log() {
+        let mut committed = Committed::new(Zxid::new(4, 23), OWN.last);
+        committed.elected_with.insert(LEADER, (5, Zxid::new(1, 22)));
+        assert_eq!(
+            committed.judge(Offer { leader: LEADER, epoch: 5, ends_at: None }, OWN),
+            Judgement::Follow
+        );
+    }
+
+    #[test]
+    fn an_adopted_epoch_counts_even_without_a_transaction() {
+        let own = Position { epoch: 2, last: Zxid::new(1, 22) };
+        let mut committed = Committed::new(Zxid::ZERO, own.last);
+        let refusal = committed.judge_epoch(LEADER, 1, own, Duration::ZERO, Instant::default());
+        assert_eq!(refusal, Some(Refusal { leader: LEADER, epoch: 1, committed: own.last }));
     }
 
     #[test]

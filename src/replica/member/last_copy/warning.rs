@@ -52,8 +52,8 @@ impl fmt::Display for Warning {
             Warning::Refused(refusal) => write!(
                 f,
                 "{refusal}. This member keeps its files and serves no clients. To keep its data, stop the other members, \
-                 move their version-2 and oxkeeper directories away and start them again. To discard its data, do that on \
-                 this member instead"
+                 move their version-2 and oxkeeper directories away and start them again; if this member does not vote, \
+                 first copy its version-2 to each voter. To discard its data, move its own directories away instead"
             ),
         }
     }

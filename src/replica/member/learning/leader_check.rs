@@ -1,26 +1,31 @@
 //! The two points at which a learner protects its data from a leader: before it accepts the leader's history, and before
 //! the disk replaces its own. [`Committed`](crate::replica::member::last_copy::Committed) has the rules.
 
+use crate::peer::Position;
 use crate::replica::DiskOp;
 use crate::replica::member::context::Context;
 use crate::replica::member::io::MemberOutput;
 use crate::replica::member::last_copy::{Judgement, Offer, Refusal, Warning};
 use crate::types::{Instant, LinkId, ServerId, Zxid};
 use crate::zab::Window;
+use std::time::Duration;
 
 /// Decides whether this member may synchronize with the leader that makes `offer`.
-pub(super) fn check_offer(offer: Offer, cx: &mut Context) -> Result<(), Refusal> {
+pub(super) fn check_offer(offer: Offer, cx: &mut Context, now: Instant) -> Result<(), Refusal> {
     // A promotion gives up writes on purpose. The functions below keep the copy.
     if cx.second_site.unadopted_generation(&cx.promises).is_some() {
         return Ok(());
     }
-    match cx.committed.judge(offer, *cx.promises.current.get()) {
+    match cx.committed.judge(offer, position(cx)) {
         Judgement::Follow => Ok(()),
         Judgement::Restored => {
             cx.outbox.disk(DiskOp::Copy(*cx.promises.last.get()));
             Ok(())
         }
-        Judgement::Refuse(refusal) => refuse(refusal, cx),
+        Judgement::Retry(refusal) if !cx.committed.has_doubted(offer.epoch, patience(cx), now) => {
+            Err(refusal)
+        }
+        Judgement::Retry(refusal) | Judgement::Refuse(refusal) => refuse(refusal, cx),
     }
 }
 
@@ -32,11 +37,19 @@ pub(super) fn check_epoch(
     cx: &mut Context,
     now: Instant,
 ) -> Result<(), Refusal> {
-    let patience = cx.config.tick * cx.config.init_limit;
-    match cx.committed.judge_epoch(leader, epoch, patience, now) {
+    match cx.committed.judge_epoch(leader, epoch, position(cx), patience(cx), now) {
         Some(refusal) => refuse(refusal, cx),
         None => Ok(()),
     }
+}
+
+fn position(cx: &Context) -> Position {
+    Position { epoch: *cx.promises.current.get(), last: *cx.promises.last.get() }
+}
+
+/// How long a leader may seem to lack transactions before that is reported.
+fn patience(cx: &Context) -> Duration {
+    cx.config.tick * cx.config.init_limit
 }
 
 fn refuse(refusal: Refusal, cx: &mut Context) -> Result<(), Refusal> {
@@ -58,15 +71,20 @@ pub(super) fn truncate_log(to: Zxid, recent: &Window, cx: &mut Context) {
     cx.outbox.disk(DiskOp::Truncate(to));
 }
 
-/// Has the disk replace all data with the snapshot from `link`, and first saves what may exist nowhere else.
-pub(super) fn install_snapshot(link: LinkId, recent: &Window, cx: &mut Context) {
+/// Has the disk replace all data with the snapshot from `link`, whose leader has `epoch`, and first saves what may exist nowhere else.
+pub(super) fn install_snapshot(link: LinkId, epoch: u32, recent: &Window, cx: &mut Context) {
     if !preserve_before_promotion(cx) {
         let committed = cx.committed.upto();
         if committed > Zxid::ZERO && *cx.promises.current.get() == 0 {
             // A standalone server wrote this data. Nothing shows whether the ensemble grew out of it, so all of it is kept.
             cx.outbox.disk(DiskOp::Copy(*cx.promises.last.get()));
         } else {
-            // The leader has passed `check_offer`, so its snapshot contains the committed transactions.
+            // After one election `check_offer` proves that the snapshot has the committed transactions. After two or
+            // more, a restored or foreign history can look just like one that has moved on.
+            let own = position(cx);
+            if cx.config.record_commits && committed > Zxid::ZERO && epoch.saturating_sub(own.epoch) >= 2 {
+                cx.outbox.disk(DiskOp::CopyIfPossible(own.last));
+            }
             save_tail(committed, recent, cx);
         }
     }
@@ -86,7 +104,8 @@ fn preserve_before_promotion(cx: &mut Context) -> bool {
 }
 
 fn save_tail(after: Zxid, recent: &Window, cx: &mut Context) {
-    if recent.end() > after {
-        cx.outbox.disk(DiskOp::KeepTail(recent.after(after).cloned().collect()));
+    let tail: Vec<_> = recent.after(after).cloned().collect();
+    if !tail.is_empty() {
+        cx.outbox.disk(DiskOp::KeepTail(tail));
     }
 }

@@ -213,7 +213,7 @@ impl Learning {
         if !self.is_serving
             && let Some(offer) = self.offer_in(&packet)
         {
-            leader_check::check_offer(offer, cx).map_err(RoleEnd::Refused)?;
+            leader_check::check_offer(offer, cx, now.mono).map_err(RoleEnd::Refused)?;
         }
         self.uplink.packet_received();
         // The metrics include the time that a relay spends on passing the packet to its observers.
@@ -312,9 +312,12 @@ impl Learning {
             LearnerOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::Current(epoch)),
             LearnerOutput::Append(proposal) => self.append(proposal, cx, now)?,
             LearnerOutput::Truncate(to) => leader_check::truncate_log(to, &self.initial_window, cx),
-            LearnerOutput::Install(_) => {
-                leader_check::install_snapshot(self.uplink.link(), &self.initial_window, cx)
-            }
+            LearnerOutput::Install(_) => leader_check::install_snapshot(
+                self.uplink.link(),
+                self.learner.epoch(),
+                &self.initial_window,
+                cx,
+            ),
             LearnerOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
             LearnerOutput::Serve { epoch } => self.serve(epoch, cx),
             LearnerOutput::Revalidated(revalidation) => cx.node.revalidated(revalidation, now),

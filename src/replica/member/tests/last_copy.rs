@@ -137,6 +137,46 @@ fn a_leader_whose_epoch_is_lower_than_that_of_the_data_is_reported_too() {
 }
 
 #[test]
+fn a_running_observer_refuses_wiped_voters_that_elect_the_same_leader_in_the_same_epoch() {
+    let mut cluster = Cluster::observed(3, 1, as_in_production);
+    let leader = cluster.elect();
+    let mut client = cluster.connect(leader);
+    assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
+    cluster.pass(2000);
+    for id in 1..=3 {
+        cluster.kill(id);
+        cluster.disks.remove(&id);
+    }
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.pass(15_000);
+    assert!(cluster.servers[&4].member.refuses_leader() && cluster.exists(4, "/kept"));
+    assert!(cluster.disks[&4].exists("/data/before-resync-100000002/README".as_ref()).unwrap());
+}
+
+#[test]
+fn a_history_that_a_much_later_epoch_replaces_is_copied() {
+    let mut cluster = Cluster::new(3, |config| {
+        as_in_production(config);
+        config.force_snapshot = true;
+    });
+    cluster.elect();
+    let mut client = cluster.connect(1);
+    assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
+    cluster.pass(2000);
+    cluster.kill(1);
+    for _ in 0..2 {
+        let leader = cluster.elect();
+        cluster.kill(leader);
+        cluster.start(leader);
+    }
+    cluster.elect();
+    cluster.start(1);
+    cluster.elect();
+    let has_copy = |id| cluster.disks[&id].exists("/data/before-resync-100000002/README".as_ref()).unwrap();
+    assert_eq!([1, 2, 3].map(has_copy), [true, false, false]);
+}
+
+#[test]
 fn an_uncommitted_tail_is_saved_before_it_is_cut() {
     let mut cluster = Cluster::new(3, as_in_production);
     let leader = cluster.elect();
