@@ -3,8 +3,9 @@
 //! # Invariants
 //!
 //! * The member decides ([`crate::zab::sites`]); this command asks once, and then only watches.
-//! * Ends with 0 when this site serves or a dry run finds no objection, with 1 when the member refused or the site does
-//!   not serve in time, with 2 when nobody could be asked.
+//! * Ends with 0 when this site serves or a dry run finds no objection, with 1 when the member refused or did not
+//!   answer or the site does not serve in time, with 2 when nobody could be asked.
+//! * A failure after the request was sent says what may have changed.
 
 use std::path::PathBuf;
 use std::thread::sleep;
@@ -12,14 +13,17 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use super::rescue;
-use crate::limits::{HEARTBEAT_TIMEOUT_MS, SWITCH_TIMEOUT_MS};
+use super::rescue::{self, AskError};
+use crate::limits::{HEARTBEAT_TIMEOUT_MS, RESCUE_PATIENCE_MS, SWITCH_TIMEOUT_MS};
 use crate::zab::sites::{Promotion, PromotionReport, SiteState, Verdict};
 
 const POLL: Duration = Duration::from_millis(50);
 
 /// The leader may still hand over while the end of the request is on its way there.
 const SWITCH_GIVEN_UP: Duration = Duration::from_millis(SWITCH_TIMEOUT_MS + HEARTBEAT_TIMEOUT_MS);
+
+/// The shortest wait for an answer, whatever `--timeout` says: longer than the server waits for its member.
+const MIN_PATIENCE: Duration = Duration::from_millis(RESCUE_PATIENCE_MS + 1000);
 
 const LAPSED: &str =
     "no majority of this site answered in time, or the active site answered again; nothing was changed";
@@ -31,7 +35,8 @@ const RECORDED: &str = "The promotion is recorded and stays in force: this site 
     other site while it can reach this member, and run oxkeeper promote --force there.";
 
 const UNKNOWN: &str = "The promotion may be recorded. Run oxkeeper promote --dry-run here before the other site serves \
-    again: it shows which site is the active one.";
+    again: it shows which site is the active one. To withdraw a recorded promotion, start the other site while it can reach \
+    this member, and run oxkeeper promote --force there.";
 
 /// Make this site the one that votes (root only, on one member of the standby site)
 ///
@@ -64,7 +69,8 @@ pub fn run(args: &PromoteArgs) -> i32 {
 
 fn promote(args: &PromoteArgs) -> Result<String, i32> {
     let asked = Promotion { planned: args.planned, force: args.force, dry_run: args.dry_run };
-    let report = ask(args, asked)?;
+    let if_unknown = if args.dry_run { "A dry run changes nothing." } else { UNKNOWN };
+    let report = ask(args, asked).map_err(|e| e.report("promote", if_unknown))?;
     report.findings.iter().for_each(|line| println!("{line}"));
     match report.verdict {
         Verdict::Refused(why) => Err(failed(&format!("refused: {why}"))),
@@ -82,7 +88,7 @@ fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
     loop {
         sleep(POLL);
         let report = ask(args, Promotion { planned: args.planned, force: false, dry_run: true })
-            .inspect_err(|_| eprintln!("oxkeeper promote: {UNKNOWN}"))?;
+            .map_err(|e| poll_failed(&e))?;
         let why = match report.verdict {
             Verdict::Serving => {
                 return Ok(format!("this site serves after {:.1} s", begun.elapsed().as_secs_f64()));
@@ -107,9 +113,20 @@ fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
     }
 }
 
-fn ask(args: &PromoteArgs, asked: Promotion) -> Result<PromotionReport, i32> {
-    let answer = rescue::ask("promote", &args.socket, &format!("promote {}", serde_json::json!(asked)))?;
-    serde_json::from_str(&answer).map_err(|e| failed(&format!("the server's answer cannot be read: {e}")))
+fn ask(args: &PromoteArgs, asked: Promotion) -> Result<PromotionReport, AskError> {
+    let patience = Duration::from_secs(args.timeout.into()).clamp(MIN_PATIENCE, rescue::PATIENCE);
+    let answer = rescue::ask(&args.socket, &format!("promote {}", serde_json::json!(asked)), patience)?;
+    serde_json::from_str(&answer)
+        .map_err(|e| AskError::OutcomeUnknown(format!("the server's answer cannot be read: {e}")))
+}
+
+/// The member has accepted the request, so any failure to watch it leaves the outcome unknown.
+fn poll_failed(error: &AskError) -> i32 {
+    let code = error.report("promote", UNKNOWN);
+    if !matches!(error, AskError::OutcomeUnknown(_)) {
+        eprintln!("oxkeeper promote: {UNKNOWN}");
+    }
+    code
 }
 
 fn failed(why: &str) -> i32 {

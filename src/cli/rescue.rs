@@ -2,10 +2,10 @@
 //!
 //! # Invariants
 //!
-//! * Ends with 0 when the server gave the rights, with 1 when it refused, with 2 when nobody
-//!   could be asked.
+//! * Ends with 0 when the server gave the rights, with 1 when it refused or did not answer, with 2 when
+//!   nobody could be asked.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,6 +17,12 @@ use crate::limits::{ACTION_PATIENCE_MS, RESCUE_ANSWER, RESCUE_PATIENCE_MS};
 
 /// The socket of the manual's examples, and that of the packaged zoo.cfg.
 const USUAL_SOCKETS: [&str; 2] = ["/run/oxkeeper/rescue.sock", "/run/oxkeeper/rescue.socket"];
+
+/// How long a command waits for the answer to an action: longer than the server waits for the action itself.
+pub(super) const PATIENCE: Duration = Duration::from_millis(ACTION_PATIENCE_MS + RESCUE_PATIENCE_MS);
+
+const UNKNOWN: &str = "The session may have super rights for the requested time: see the server's log. Closing the \
+    session's connection ends them.";
 
 /// The default of `--socket`.
 pub(super) fn default_socket() -> &'static str {
@@ -50,7 +56,8 @@ pub fn run(args: &RescueArgs) -> i32 {
         eprintln!("oxkeeper rescue: a session is a number such as 0x100000a1b2c0000");
         return EXIT_BAD_CONFIG;
     }
-    print(ask("rescue", &args.socket, &format!("super {} {}", args.session, args.minutes)))
+    let request = format!("super {} {}", args.session, args.minutes);
+    print(ask(&args.socket, &request, PATIENCE).map_err(|e| e.report("rescue", UNKNOWN)))
 }
 
 /// Prints the text of an answer; returns the exit code.
@@ -58,36 +65,80 @@ pub(super) fn print(answer: Result<String, i32>) -> i32 {
     answer.inspect(|text| println!("{text}")).err().unwrap_or(0)
 }
 
-/// Sends one line to the rescue socket and returns the server's text. A failure is printed in the name of `command`, and
-/// its exit code is returned.
-pub(super) fn ask(command: &str, socket: &Path, request: &str) -> Result<String, i32> {
-    let answer = exchange(socket, request).map_err(|e| {
-        let cure = "be root, on the server's machine, and give the rescue.socket of its zoo.cfg by --socket";
-        eprintln!("oxkeeper {command}: {}: {e}: {cure}", socket.display());
-        EXIT_BAD_CONFIG
-    })?;
-    match answer.trim_end().split_once(' ') {
-        Some(("ok", text)) => return Ok(text.to_owned()),
-        Some((_, why)) => eprintln!("oxkeeper {command}: refused: {why}"),
-        None => eprintln!("oxkeeper {command}: the server did not answer"),
-    }
-    Err(1)
+/// Why a request to the rescue socket has no result.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AskError {
+    #[error(
+        "{}: {source}: be root, on the server's machine, and give the rescue.socket of its zoo.cfg by --socket",
+        socket.display()
+    )]
+    NotSent { socket: PathBuf, source: io::Error },
+    #[error("refused: {0}")]
+    Refused(String),
+    /// The request was sent, so the server may have acted on it.
+    #[error("{0}")]
+    OutcomeUnknown(String),
 }
 
-fn exchange(socket: &Path, request: &str) -> io::Result<String> {
-    let mut stream = UnixStream::connect(socket)?;
-    let patience = Some(Duration::from_millis(ACTION_PATIENCE_MS + RESCUE_PATIENCE_MS));
-    stream.set_read_timeout(patience)?;
-    stream.set_write_timeout(patience)?;
-    stream.write_all(format!("{request}\n").as_bytes())?;
+impl AskError {
+    /// Prints the error in the name of `command`, with the advice `if_unknown` where it applies. Returns the exit code.
+    pub(super) fn report(&self, command: &str, if_unknown: &str) -> i32 {
+        eprintln!("oxkeeper {command}: {self}");
+        match self {
+            AskError::NotSent { .. } => EXIT_BAD_CONFIG,
+            AskError::Refused(_) => 1,
+            AskError::OutcomeUnknown(_) => {
+                eprintln!("oxkeeper {command}: {if_unknown}");
+                1
+            }
+        }
+    }
+}
+
+/// Sends one line to the rescue socket and returns the server's text. The connection is closed on return, which
+/// withdraws a request that the server has not begun.
+pub(super) fn ask(socket: &Path, request: &str, patience: Duration) -> Result<String, AskError> {
+    let stream = send(socket, request, patience)
+        .map_err(|source| AskError::NotSent { socket: socket.to_owned(), source })?;
     let mut answer = String::new();
-    stream.take(RESCUE_ANSWER).read_to_string(&mut answer)?;
-    Ok(answer)
+    match BufReader::new(stream.take(RESCUE_ANSWER)).read_line(&mut answer) {
+        Ok(_) => parse_answer(&answer),
+        Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => Err(
+            AskError::OutcomeUnknown(format!("the server did not answer within {} s", patience.as_secs())),
+        ),
+        Err(e) => Err(AskError::OutcomeUnknown(format!("the server did not answer: {e}"))),
+    }
+}
+
+fn send(socket: &Path, request: &str, patience: Duration) -> io::Result<UnixStream> {
+    let mut stream = UnixStream::connect(socket)?;
+    stream.set_read_timeout(Some(patience))?;
+    stream.set_write_timeout(Some(patience))?;
+    stream.write_all(format!("{request}\n").as_bytes())?;
+    Ok(stream)
+}
+
+fn parse_answer(answer: &str) -> Result<String, AskError> {
+    match answer.strip_suffix('\n').and_then(|line| line.split_once(' ')) {
+        Some(("ok", text)) => Ok(text.to_owned()),
+        Some(("unknown", why)) => Err(AskError::OutcomeUnknown(why.to_owned())),
+        Some((_, why)) => Err(AskError::Refused(why.to_owned())),
+        None => Err(AskError::OutcomeUnknown("the server did not answer".to_owned())),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_complete_answer_settles_the_outcome() {
+        assert_eq!(parse_answer("ok done\n").expect("a result"), "done");
+        assert!(matches!(parse_answer("refused no\n"), Err(AskError::Refused(why)) if why == "no"));
+        for unsettled in ["", "ok do", "unknown it is queued\n"] {
+            assert!(matches!(parse_answer(unsettled), Err(AskError::OutcomeUnknown(_))), "{unsettled:?}");
+        }
+    }
 
     #[test]
     fn the_socket_of_a_packaged_server_is_found_without_a_flag() {

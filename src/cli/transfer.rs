@@ -9,7 +9,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::rescue::{ask, default_socket, print};
+use super::rescue::{PATIENCE, ask, default_socket, print};
+
+const UNKNOWN: &str =
+    "The leadership may have been handed over. Run oxkeeper status to see which member leads.";
 
 /// Hand the leadership over to another member (root only, on the leader's machine)
 ///
@@ -28,5 +31,5 @@ pub struct TransferArgs {
 /// Runs `oxkeeper transfer`; returns the exit code.
 pub fn run(args: &TransferArgs) -> i32 {
     let to = args.to.map(|id| format!(" {id}")).unwrap_or_default();
-    print(ask("transfer", &args.socket, &format!("transfer{to}")))
+    print(ask(&args.socket, &format!("transfer{to}"), PATIENCE).map_err(|e| e.report("transfer", UNKNOWN)))
 }

@@ -1,5 +1,7 @@
 //! The rescue socket: root gives a session super rights for some minutes.
 
+use std::io::Write as _;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -52,6 +54,10 @@ fn root_gives_a_session_super_rights_for_a_time() {
     assert_eq!(rescue(&socket, 77, "5", None).0, Some(1), "there is no such session");
     assert_eq!(rescue(&socket, other.session, "0", None).0, Some(1), "no time at all");
     assert_eq!(rescue(&socket, other.session, "61", None).0, Some(1), "too long");
+    // The request is complete only when its caller has gone, because it has no line end.
+    let abandoned = format!("super {:#x} 5", other.session);
+    UnixStream::connect(&socket).and_then(|mut caller| caller.write_all(abandoned.as_bytes())).expect("sent");
+    server.logged("a request was dropped");
     expect(&mut other, OpCode::SetData, &set("/mine", -1), Code::NoAuth);
     let (code, said) = rescue(&socket, other.session, "5", None);
     assert_eq!(code, Some(0), "{said}");
@@ -71,5 +77,5 @@ fn root_gives_a_session_super_rights_for_a_time() {
     let steps: Vec<&str> = records.lines().filter(|l| l.contains("operation=rescue")).collect();
     assert_eq!(steps.iter().filter(|l| l.contains("step=begin\tminutes=5\tresult=success")).count(), 1);
     assert_eq!(steps.iter().filter(|l| l.contains("step=end")).count(), 1);
-    assert_eq!(steps.iter().filter(|l| l.contains("result=failure")).count(), 4, "{steps:?}");
+    assert_eq!(steps.iter().filter(|l| l.contains("result=failure")).count(), 5, "{steps:?}");
 }

@@ -11,6 +11,8 @@
 //!   end by themselves: with the time, with the connection, with the process.
 //! * Begin and end are logged, audited and counted. Who is connected is told to root alone, too, and
 //!   root alone has a leader hand its leadership over or promotes a site.
+//! * No action begins for a caller that has closed its connection. The caller has reported a failure by then, and the
+//!   operator may have acted on it.
 
 use std::io;
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
@@ -18,6 +20,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinHandle;
@@ -128,6 +131,36 @@ impl Ask {
     }
 }
 
+/// Why a request has no result.
+#[derive(Debug, thiserror::Error)]
+enum RequestError {
+    #[error("{0}")]
+    Refused(String),
+    /// The request is in the member's queue, and cannot be taken back.
+    #[error("the member did not answer in time, and may still act on the request: see its log")]
+    Pending,
+}
+
+impl From<String> for RequestError {
+    fn from(why: String) -> RequestError {
+        RequestError::Refused(why)
+    }
+}
+
+/// Fails if the caller has closed the connection, as a command does when it gives up on a stalled server. A caller that
+/// has only shut down its sending side still waits for the answer.
+fn ensure_waiting(caller: &UnixStream) -> Result<(), String> {
+    // The kernel is asked, because the runtime's view of the socket may date from before a stall.
+    let mut sockets = [PollFd::new(caller, PollFlags::empty())];
+    rustix::io::retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default())))
+        .map_err(|e| e.to_string())?;
+    if sockets[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) {
+        warn!("rescue: a request was dropped, because its caller no longer waits for the answer");
+        return Err("the caller no longer waits for the answer".to_owned());
+    }
+    Ok(())
+}
+
 struct RescueServer {
     front: Arc<Front>,
     audit: Option<Audit>,
@@ -171,13 +204,14 @@ impl RescueServer {
         let stream = reader.into_inner().into_inner();
         let answer = match Verb::split(&line) {
             Some((Verb::Sessions, _)) => {
-                serde_json::to_string(&Sessions::of(&self.front)).map_err(|e| e.to_string())
+                serde_json::to_string(&Sessions::of(&self.front)).map_err(|e| e.to_string().into())
             }
-            Some((Verb::Transfer, to)) => {
-                self.transfer(to).await.map(|()| "the leadership is handed over".to_owned())
-            }
-            Some((Verb::Promote, options)) => self.promote(options).await,
-            Some((Verb::Super, _)) | None => match self.grant(&line).await {
+            Some((Verb::Transfer, to)) => match self.transfer(to, &stream).await {
+                Ok(()) => Ok("the leadership is handed over".to_owned()),
+                Err(why) => Err(why.into()),
+            },
+            Some((Verb::Promote, options)) => self.promote(options, &stream).await,
+            Some((Verb::Super, _)) | None => match self.grant(&line, &stream).await {
                 Ok((conn, minutes)) => {
                     let text = format!("ok {} has super rights for {minutes} minutes", conn.session_id());
                     return (say(stream, &text).await, Some((conn, Duration::from_secs(60 * minutes))));
@@ -185,17 +219,21 @@ impl RescueServer {
                 Err(why) => {
                     let extra = [("step", "refused"), ("detail", why.as_str())];
                     self.record(SessionId::NONE, "root", Outcome::Failed, &extra).await;
-                    Err(why)
+                    Err(why.into())
                 }
             },
         };
-        let text = answer.map_or_else(|why| format!("refused {why}"), |text| format!("ok {text}"));
+        let text = match answer {
+            Ok(text) => format!("ok {text}"),
+            Err(RequestError::Refused(why)) => format!("refused {why}"),
+            Err(pending @ RequestError::Pending) => format!("unknown {pending}"),
+        };
         (say(stream, &text).await, None)
     }
 
     /// Has this member hand its leadership over: to the member of this number, or to the one that
     /// is furthest.
-    async fn transfer(&self, to: &str) -> Result<(), String> {
+    async fn transfer(&self, to: &str, caller: &UnixStream) -> Result<(), String> {
         let to = match to {
             "" => None,
             number => {
@@ -204,8 +242,12 @@ impl RescueServer {
         };
         self.begin(SessionId::NONE, &[("step", "transfer")]).await?;
         let front = Arc::clone(&self.front);
-        let told = tokio::task::spawn_blocking(move || actions::transfer(&front, to)).await;
-        let outcome = told.unwrap_or_else(|e| Err(e.to_string()));
+        let outcome = match ensure_waiting(caller) {
+            Ok(()) => tokio::task::spawn_blocking(move || actions::transfer(&front, to))
+                .await
+                .unwrap_or_else(|e| Err(e.to_string())),
+            Err(why) => Err(why),
+        };
         let (result, detail) = match &outcome {
             Ok(()) => (Outcome::Ok, ""),
             Err(why) => (Outcome::Failed, why.as_str()),
@@ -216,36 +258,43 @@ impl RescueServer {
     }
 
     /// Asks this member to promote its site; its report as JSON.
-    async fn promote(&self, options: &str) -> Result<String, String> {
+    async fn promote(&self, options: &str, caller: &UnixStream) -> Result<String, RequestError> {
         let asked: Promotion = serde_json::from_str(options).map_err(|e| e.to_string())?;
         if asked.dry_run {
-            return serde_json::to_string(&self.run_promotion(asked).await?).map_err(|e| e.to_string());
+            let report = self.run_promotion(asked, caller).await?;
+            return Ok(serde_json::to_string(&report).map_err(|e| e.to_string())?);
         }
         let step = if asked.force { "promote by force" } else { Verb::Promote.name() };
         self.begin(SessionId::NONE, &[("step", step)]).await?;
-        let report = self.run_promotion(asked).await;
+        let report = self.run_promotion(asked, caller).await;
         let (result, detail) = match &report {
-            Err(why) | Ok(PromotionReport { verdict: Verdict::Refused(why), .. }) => {
-                (Outcome::Failed, why.clone())
-            }
+            Err(why) => (Outcome::Failed, why.to_string()),
+            Ok(PromotionReport { verdict: Verdict::Refused(why), .. }) => (Outcome::Failed, why.clone()),
             Ok(report) => (Outcome::Ok, report.findings.join("; ")),
         };
         warn!(planned = asked.planned, force = asked.force, detail, "asked to promote this site");
         self.record(SessionId::NONE, "root", result, &[("step", step), ("detail", &detail)]).await;
-        serde_json::to_string(&report?).map_err(|e| e.to_string())
+        Ok(serde_json::to_string(&report?).map_err(|e| e.to_string())?)
     }
 
-    async fn run_promotion(&self, asked: Promotion) -> Result<PromotionReport, String> {
-        let status = self.front.ensemble_status().ok_or("this server is no member of an ensemble")?;
-        let core = self.front.core().ok_or("the server does not take part yet")?;
+    async fn run_promotion(
+        &self,
+        asked: Promotion,
+        caller: &UnixStream,
+    ) -> Result<PromotionReport, RequestError> {
+        let refused = |why: &str| RequestError::Refused(why.to_owned());
+        let status =
+            self.front.ensemble_status().ok_or_else(|| refused("this server is no member of an ensemble"))?;
+        let core = self.front.core().ok_or_else(|| refused("the server does not take part yet"))?;
+        ensure_waiting(caller)?;
         let report = status.promotion(|| {
             core.push(CoreMessage::Member(MemberInput::Promote(asked)));
         });
         let report = timeout(Duration::from_millis(RESCUE_PATIENCE_MS), report).await;
-        Ok(report.ok().and_then(Result::ok).ok_or("the member did not answer in time: see its log")?)
+        report.ok().and_then(Result::ok).ok_or(RequestError::Pending)
     }
 
-    async fn grant(&self, line: &str) -> Result<(Arc<Conn>, u64), String> {
+    async fn grant(&self, line: &str, caller: &UnixStream) -> Result<(Arc<Conn>, u64), String> {
         let ask = Ask::parse(line)?;
         let minutes = ask.minutes.to_string();
         let extra = [("step", "begin"), ("minutes", minutes.as_str())];
@@ -254,6 +303,7 @@ impl RescueServer {
         let holds = |conn: &Arc<Conn>| conn.session_id() == ask.session && conn.phase() == Phase::Established;
         let conn = serving.shared.connections().into_iter().find(holds);
         let conn = conn.ok_or_else(|| format!("no connection of session {} here", ask.session))?;
+        ensure_waiting(caller)?;
         if !conn.grant_super() {
             return Err(format!("session {} has super rights already", ask.session));
         }
@@ -347,6 +397,17 @@ mod tests {
         ] {
             assert!(Ask::parse(bad).is_err(), "{bad:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_caller_waits_until_it_has_closed_both_directions() {
+        let (ours, theirs) = UnixStream::pair().expect("sockets");
+        let theirs = theirs.into_std().expect("a socket");
+        assert_eq!(ensure_waiting(&ours), Ok(()));
+        theirs.shutdown(std::net::Shutdown::Write).expect("shut down");
+        assert_eq!(ensure_waiting(&ours), Ok(()));
+        theirs.shutdown(std::net::Shutdown::Both).expect("shut down");
+        assert!(ensure_waiting(&ours).is_err());
     }
 
     struct Nobody;

@@ -1,12 +1,14 @@
 //! Two sites of three with 20 ms between them: `oxkeeper promote`, the way back, and the link between the sites.
 
+use std::io::Write as _;
 use std::ops::RangeInclusive;
+use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::storage::Rules;
 use oxkeeper::types::{Acl, CreateMode, Generation, Zxid};
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::wan::Wan;
 use super::{LoadedGroup, plan, rounds, shape, turn};
@@ -255,4 +257,28 @@ fn ensemble_a_site_that_was_only_cut_off_keeps_its_writes_for_diff() {
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
     let (code, said) = run(&["diff", &aside.display().to_string(), &group.member(1).address()]);
     assert!(code == Some(1) && said.contains("< /only-here") && !said.contains("/both"), "{said}");
+}
+
+#[test]
+fn ensemble_a_frozen_member_drops_the_requests_of_callers_that_gave_up() {
+    let _turn = turn();
+    let (mut group, _wan) = start(Security::PLAIN, &[]);
+    wait_until(&mut group, "no objection", |group| promote(group, 4, &["--force", "--dry-run"]).0 == Some(0));
+    let socket = group.member(4).home().join("rescue.sock");
+
+    let pid = group.member(4).pid().and_then(|pid| Pid::from_raw(pid.cast_signed())).expect("it runs");
+    group.member(4).signal(Signal::STOP);
+    waitid(WaitId::Pid(pid), WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT).expect("it stops");
+    UnixStream::connect(socket).and_then(|mut caller| caller.write_all(b"transfer\n")).expect("sent");
+    let (code, said) = promote(&mut group, 4, &["--force", "--timeout", "1"]);
+    group.member(4).signal(Signal::CONT);
+    assert_eq!(code, Some(1), "{said}");
+    assert!(said.contains("did not answer within 6 s") && said.contains("may be recorded"), "{said}");
+
+    wait_until(&mut group, "both requests are dropped", |group| {
+        group.member(4).log().matches("a request was dropped").count() == 2
+    });
+    wait_until(&mut group, "the site is still on standby", |group| {
+        promote(group, 4, &["--force", "--dry-run"]).1.contains("can be promoted")
+    });
 }
