@@ -43,6 +43,13 @@ pub const ADDRESS_HEAD_START_MS: u64 = 100;
 /// the same time to prove that it is reachable.
 pub const AFTER_REFUSAL_MS: u64 = 1000;
 
+/// How long a dial holds back an address whose last connection delivered nothing, ms. It is well below
+/// [`AFTER_REFUSAL_MS`], so that the address is still tried when the others refuse.
+pub const SILENT_ADDRESS_DELAY_MS: u64 = AFTER_REFUSAL_MS / 2;
+
+/// How many such addresses are remembered for one port of a member, whose name may resolve to ever new ones.
+pub const SILENT_ADDRESSES: usize = 16;
+
 /// First pause before a member is called again to whom something is to be said, ms; it doubles.
 pub const ELECTION_REDIAL_MS: u64 = 50;
 

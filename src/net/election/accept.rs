@@ -161,7 +161,7 @@ async fn greet(shared: &Arc<Shared>, mut conn: Conn, from: SocketAddr) {
 fn decide(shared: &Arc<Shared>, conn: Conn, server: ServerId, who: &Who, from: SocketAddr) {
     match shared.peers.incoming(server) {
         Incoming::Keep if *who == Who::Left => shared.acceptor.complaints.left(from, "it went away"),
-        Incoming::Keep => notifications::begin(shared, server, conn, from),
+        Incoming::Keep => notifications::begin(shared, server, conn, from, None),
         Incoming::CallBack => {
             drop(conn);
             dial::begin_if_needed(shared, server);

@@ -67,7 +67,8 @@ async fn attempt(shared: Arc<Shared>, to: ServerId) -> Result<Dialled, String> {
     if addresses.is_empty() {
         return Err(format!("no configuration has {to}"));
     }
-    connect(&addresses, shared.config.connect, &[]).await.map_err(|e| e.to_string())
+    let history = shared.peers.history(to);
+    connect(&addresses, shared.config.connect, &[], &history).await.map_err(|e| e.to_string())
 }
 
 /// Greets the member if an attempt has reached it, and reports the outcome of the dial.
@@ -91,6 +92,7 @@ async fn finish(shared: &Arc<Shared>, to: ServerId, attempt: Result<Dialled, Str
 /// On success there is a connection, or the other end is about to make one.
 async fn greet(shared: &Arc<Shared>, to: ServerId, dialled: Dialled) -> Result<(), String> {
     let config = &shared.config;
+    shared.peers.history(to).connected(&dialled);
     notifications::socket_options(&dialled.stream, config);
     let refused = |refusal: crate::auth::sasl::Refusal| {
         let detail = refusal.detail.escape_debug();
@@ -104,7 +106,9 @@ async fn greet(shared: &Arc<Shared>, to: ServerId, dialled: Dialled) -> Result<(
     conn.write(&hello).await.map_err(|e| format!("{}: {e}", dialled.to))?;
     shared.auth.log_in(&mut conn, &dialled.host).await.map_err(refused)?;
     if shared.peers.keeps_dialled(to) {
-        notifications::begin(shared, to, conn, dialled.to);
+        // Giving up on a silent connection helps only if there is another address to try.
+        let patience = dialled.has_alternative.then_some(config.connect);
+        notifications::begin(shared, to, conn, dialled.to, patience);
     } else {
         debug!(%to, "election: this member has the larger id and calls back");
     }

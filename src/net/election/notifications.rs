@@ -7,6 +7,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +30,8 @@ enum Ended {
     Io(io::Error),
     Bad(BadPacket),
     Stalled,
+    /// The first message did not arrive in time.
+    Silent,
 }
 
 impl From<io::Error> for Ended {
@@ -47,8 +50,8 @@ pub fn socket_options(stream: &TcpStream, config: &ElectionConfig) {
     }
 }
 
-/// Registers a connection and runs it.
-pub fn begin(shared: &Arc<Shared>, peer: ServerId, conn: Conn, at: SocketAddr) {
+/// Registers a connection and runs it. It is closed if the member sends nothing within `patience`.
+pub fn begin(shared: &Arc<Shared>, peer: ServerId, conn: Conn, at: SocketAddr, patience: Option<Duration>) {
     let registered = shared.peers.connect(peer, at);
     if let Some(before) = registered.instead_of
         && before.ip() != at.ip()
@@ -59,7 +62,7 @@ pub fn begin(shared: &Arc<Shared>, peer: ServerId, conn: Conn, at: SocketAddr) {
     let me = Arc::clone(shared);
     let number = registered.number;
     let task = shared.acceptor.spawn(async move {
-        let why = run(&me, peer, conn, &registered.wake, number).await;
+        let why = run(&me, peer, conn, &registered.wake, number, patience).await;
         if !me.peers.ended(peer, number) {
             return;
         }
@@ -67,6 +70,9 @@ pub fn begin(shared: &Arc<Shared>, peer: ServerId, conn: Conn, at: SocketAddr) {
             Ended::Io(e) => info!(%peer, "election: no connection to this member any more: {}", ended(&e)),
             Ended::Bad(bad) => me.acceptor.complaints.garbage(at, &bad),
             Ended::Stalled => warn!(%peer, "election: this member does not read; its connection is closed"),
+            Ended::Silent => {
+                warn!(%peer, "election: {at} accepted a connection but sent nothing; this member's other addresses are tried first");
+            }
         }
         me.tell(ElectionEvent::PeerLost(peer));
     });
@@ -79,8 +85,11 @@ async fn run(
     mut conn: Conn,
     wake: &tokio::sync::Notify,
     number: u64,
+    patience: Option<Duration>,
 ) -> Ended {
     let mut pace = Pace::new();
+    let mut is_heard = false;
+    let mut silence = pin!(sleep(patience.unwrap_or_default()));
     loop {
         while let Some(frame) = shared.peers.next(peer, number) {
             match timeout(Duration::from_millis(ELECTION_WRITE_MS), conn.write(&frame)).await {
@@ -92,6 +101,10 @@ async fn run(
         loop {
             match take(&mut conn, peer) {
                 Ok(Some(event)) => {
+                    if !std::mem::replace(&mut is_heard, true) {
+                        // On a connection that the member has made, this answers the request for a call-back.
+                        shared.peers.history(peer).answered();
+                    }
                     event.into_iter().for_each(|event| shared.tell(event));
                     pace.wait().await;
                 }
@@ -102,6 +115,7 @@ async fn run(
         tokio::select! {
             () = wake.notified() => {}
             read = conn.more() => if let Err(e) = read { return e.into() },
+            () = &mut silence, if patience.is_some() && !is_heard => return Ended::Silent,
         }
     }
 }

@@ -18,6 +18,7 @@ use tokio::task::AbortHandle;
 
 use crate::limits::PEER_STRANGERS;
 use crate::net::peering::clock::Clock;
+use crate::net::peering::history::AddressHistory;
 use crate::peer::ElectionAddress;
 use crate::types::ServerId;
 use crate::zab::dialling::{Channel, DialStep, Incoming};
@@ -49,6 +50,7 @@ struct Peer {
     failures: u32,
     /// The addresses in the member's last introduction.
     announced: Vec<ElectionAddress>,
+    history: Arc<AddressHistory>,
 }
 
 impl Peer {
@@ -102,6 +104,7 @@ impl Peers {
             has_dialler: false,
             failures: 0,
             announced: Vec::new(),
+            history: Arc::default(),
         })
     }
 
@@ -186,6 +189,11 @@ impl Peers {
     /// The addresses in a member's last introduction.
     pub fn announced(&self, of: ServerId) -> Vec<ElectionAddress> {
         self.all.lock().peers.get(&of).map(|peer| peer.announced.clone()).unwrap_or_default()
+    }
+
+    /// The history of the addresses of a member's election port.
+    pub fn history(&self, of: ServerId) -> Arc<AddressHistory> {
+        self.with(of, |peer| Arc::clone(&peer.history))
     }
 
     /// Records a member's addresses. Returns false if it is not `known` to any configuration, and there are too many such

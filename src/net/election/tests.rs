@@ -394,3 +394,34 @@ async fn a_port_in_use_is_named() {
     let failure = ElectionNetwork::start(config, Arc::new(PeerAuth::default()), tell).unwrap_err();
     assert!(failure.contains(&format!("127.0.0.1:{}", node.port)), "{failure}");
 }
+
+#[tokio::test]
+async fn a_member_is_reached_although_its_first_address_accepts_and_stays_silent() {
+    // The larger id keeps its connection, and the smaller one asks for a call-back.
+    for (caller, called) in [(2, 1), (1, 2)] {
+        let members = ensemble(&[(1, ports::free()), (2, ports::free())]);
+        let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let election_port = proxy.local_addr().unwrap().port();
+        let silent = MemberAddress { host: "127.0.0.1".to_owned(), quorum_port: 1, election_port };
+        let mut with_proxy = Ensemble::clone(&members);
+        with_proxy.members.get_mut(&called).unwrap().addresses.insert(0, silent);
+        let node =
+            Node::with(caller, &Arc::new(with_proxy), |config| config.connect = Duration::from_secs(1));
+        let to = ServerId(i64::try_from(called).unwrap());
+
+        // The member is still down, so the silent address wins.
+        node.network.send(to, &note(1));
+        let _held = timeout(LIMIT, proxy.accept()).await.expect("in time").unwrap();
+        let mut other = Node::start(called, &members);
+        let repeat = async {
+            loop {
+                node.network.send(to, &note(1));
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+        };
+        tokio::select! {
+            heard = timeout(LIMIT, other.heard()) => assert_eq!(heard, Ok((i64::try_from(caller).unwrap(), 1))),
+            () = repeat => {}
+        }
+    }
+}

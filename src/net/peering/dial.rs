@@ -1,7 +1,8 @@
 //! Connects to a member that may have several names, each with several addresses.
 //!
 //! Names are resolved for each dial, so a member that has moved is found. An [`AddressRace`] decides when each name is
-//! resolved and each address is tried. The first connection is used, and the other attempts are cancelled.
+//! resolved and each address is tried. The first connection is used, and the other attempts are cancelled. An address
+//! that the [`AddressHistory`] knows as silent starts late.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::clock::Clock;
+use super::history::AddressHistory;
 use crate::net::sockets::resolve;
 use crate::peer::ElectionAddress;
 use crate::zab::dialling::{AddressRace, RaceStep};
@@ -24,6 +26,8 @@ pub struct Dialled {
     pub host: String,
     /// The address that answered.
     pub to: SocketAddr,
+    /// Whether the member has another name or address.
+    pub has_alternative: bool,
 }
 
 /// No address of a member could be reached. The message names each address with its latest failure.
@@ -87,7 +91,7 @@ impl fmt::Display for Target {
 
 enum Outcome {
     Resolved(Vec<SocketAddr>),
-    Connected(Dialled),
+    Connected(TcpStream, SocketAddr),
     Failed(Failure),
 }
 
@@ -96,7 +100,7 @@ async fn attempt(target: Target) -> (Target, Outcome) {
     let ElectionAddress { host, port } = target.name.clone();
     let outcome = match target.address {
         Some(to) => match TcpStream::connect(to).await {
-            Ok(stream) => Outcome::Connected(Dialled { stream, host, to }),
+            Ok(stream) => Outcome::Connected(stream, to),
             Err(e) => Outcome::Failed(Failure::Connect(e)),
         },
         None => match lookup(host, port).await {
@@ -124,6 +128,7 @@ pub async fn connect(
     names: &[ElectionAddress],
     limit: Duration,
     pauses: &[Duration],
+    history: &AddressHistory,
 ) -> Result<Dialled, Unreachable> {
     let clock = Clock::start();
     let mut race = AddressRace::new(clock.now() + limit, pauses.to_vec());
@@ -151,17 +156,32 @@ pub async fn connect(
             () = clock.sleep_until(Some(until)) => continue,
         };
         match outcome {
-            Outcome::Connected(dialled) => {
-                let _ = dialled.stream.set_nodelay(true);
-                return Ok(dialled);
+            Outcome::Connected(stream, to) => {
+                let _ = stream.set_nodelay(true);
+                return Ok(Dialled {
+                    stream,
+                    host: target.name.host,
+                    to,
+                    has_alternative: failures.len() > 1,
+                });
             }
             Outcome::Resolved(addresses) => {
                 let at = |address: &SocketAddr| Target { name: target.name.clone(), address: Some(*address) };
                 failures.remove(&target);
                 failures.extend(addresses.iter().map(|address| (at(address), Failure::Silent)));
+                for address in &addresses {
+                    if let Some(delay) = history.delay(*address, limit) {
+                        race.add([at(address)], clock.now() + delay);
+                    }
+                }
+                // The race keeps the start times of the addresses that it has already.
                 race.resolved(&target, addresses.iter().map(at), clock.now());
             }
             Outcome::Failed(failure) => {
+                if let Some(address) = target.address {
+                    // An address that accepts no connection cannot win, and holding it back would delay the failure.
+                    history.forget(address);
+                }
                 race.failed(&target, failure.is_refusal(), clock.now());
                 failures.insert(target, failure);
             }
@@ -185,12 +205,15 @@ mod tests {
         let closed = crate::net::ports::free();
         let dead = at("127.0.0.1", closed);
         let limit = Duration::from_secs(10);
-        let dialled = connect(&[dead.clone(), at("127.0.0.1", port)], limit, &[]).await.unwrap();
+        let history = AddressHistory::default();
+        let dialled = connect(&[dead.clone(), at("127.0.0.1", port)], limit, &[], &history).await.unwrap();
         assert_eq!((dialled.to.port(), dialled.host.as_str()), (port, "127.0.0.1"));
-        let failure = connect(std::slice::from_ref(&dead), limit, &[]).await.unwrap_err().to_string();
+        let failure =
+            connect(std::slice::from_ref(&dead), limit, &[], &history).await.unwrap_err().to_string();
         assert!(failure.contains(&dead.to_string()), "{failure}");
-        let unknown = connect(&[at("no-such-host.invalid", 1)], limit, &[]).await.unwrap_err().to_string();
+        let unknown =
+            connect(&[at("no-such-host.invalid", 1)], limit, &[], &history).await.unwrap_err().to_string();
         assert!(unknown.contains("no-such-host.invalid:1 cannot be resolved"), "{unknown}");
-        assert!(connect(&[], limit, &[]).await.is_err());
+        assert!(connect(&[], limit, &[], &history).await.is_err());
     }
 }

@@ -7,6 +7,7 @@
 //! | [`handshake_limiter`] | bounds of connections that have not said who they are |
 //! | [`acceptor`] | a port: accepting, greeting, and the tasks behind |
 //! | [`dial`] | names to connections: resolved at each dial, each address of a member independently |
+//! | [`history`] | addresses that accepted a connection and delivered nothing |
 //! | [`clock`] | the time for the state machines that decide when to dial |
 //! | [`listen`] | sockets that are bound, and opened when they are wanted |
 //! | [`runtime`] | the threads of a port for members |
@@ -24,6 +25,7 @@ pub mod complain;
 pub mod conn;
 pub mod dial;
 pub mod handshake_limiter;
+pub mod history;
 pub mod listen;
 pub mod runtime;
 

@@ -29,7 +29,7 @@ pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
     shared.enter(link, Some(to), false);
     let me = Arc::clone(shared);
     let task = shared.acceptor.spawn(async move {
-        let outcome = match tries(&me, to, port).await {
+        let outcome = match tries(&me, link, to, port).await {
             Ok(connected) => log_in(&me, connected).await,
             Err(why) => Err(why),
         };
@@ -64,19 +64,24 @@ fn refused(at: SocketAddr, refusal: &Refusal) -> String {
     format!("{at}: {}: {detail}; {}", refusal.reason, refusal.reason.cure())
 }
 
-async fn tries(shared: &Shared, to: ServerId, port: Port) -> Result<Connected, String> {
+async fn tries(shared: &Shared, link: LinkId, to: ServerId, port: Port) -> Result<Connected, String> {
     let addresses = addresses(shared, to, port);
     if addresses.is_empty() {
         return Err(format!("no configuration has {to}"));
     }
     let deadline = Instant::now() + shared.config.connect;
     let pauses = leader_pauses(shared.config.retry);
+    let history = Arc::clone(shared.histories.lock().entry((to, port)).or_default());
     let mut handshake_pauses = pauses.iter();
     loop {
         // `connect` repeats failed attempts itself, for each address on its own. This loop repeats TLS handshakes.
         let left = deadline.saturating_duration_since(Instant::now());
-        let dialled = connect(&addresses, left, &pauses).await.map_err(|e| e.to_string())?;
-        let Dialled { stream, host, to: at } = dialled;
+        let dialled = connect(&addresses, left, &pauses, &history).await.map_err(|e| e.to_string())?;
+        history.connected(&dialled);
+        let Dialled { stream, host, to: at, has_alternative } = dialled;
+        if let Some(found) = shared.links.lock().get_mut(&link) {
+            found.unanswered = has_alternative.then(|| (at, Arc::clone(&history)));
+        }
         let _ = stream.set_nodelay(shared.config.follower_nodelay);
         let why = match timeout_at(deadline, shared.auth.encrypt_dialled(stream, &host)).await {
             Ok(Ok(conn)) => return Ok(Connected { conn, host, at }),

@@ -33,6 +33,7 @@ pub mod types;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -41,7 +42,9 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
+use tracing::warn;
 
+use super::peering::history::AddressHistory;
 use super::peering::listen::{PeerAddress, Reserved};
 use super::peering::{PeerAcceptor, PeerAuth};
 use crate::config::quorum::{Ensemble, Member};
@@ -60,10 +63,12 @@ struct Link {
     member: Option<ServerId>,
     outbox: Arc<Outbox>,
     tasks: Vec<AbortHandle>,
+    /// Set from the dial of one of several addresses until the first packet arrives.
+    unanswered: Option<(SocketAddr, Arc<AddressHistory>)>,
 }
 
 /// Which port of a member.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Port {
     /// The leader's, for all learners.
     Quorum,
@@ -102,6 +107,7 @@ struct Shared {
     events: LinkEvents,
     ensembles: RwLock<Vec<Arc<Ensemble>>>,
     links: Mutex<BTreeMap<LinkId, Link>>,
+    histories: Mutex<BTreeMap<(ServerId, Port), Arc<AddressHistory>>>,
     listeners: Listeners,
     accepted: AtomicU64,
     /// Of all links to learners in the other site.
@@ -119,9 +125,13 @@ impl Shared {
 
     /// Tells what came over a link, unless it was hung up.
     fn tell_of(&self, link: LinkId, event: LinkEvent) {
-        if self.links.lock().get(&link).is_some_and(|l| !l.outbox.was_hung_up()) {
-            self.tell(event);
+        let mut links = self.links.lock();
+        let Some(found) = links.get_mut(&link).filter(|l| !l.outbox.was_hung_up()) else { return };
+        if let Some((_, history)) = found.unanswered.take() {
+            history.answered();
         }
+        drop(links);
+        self.tell(event);
     }
 
     /// The next number of a link that was accepted: even ones, from 2.
@@ -134,7 +144,7 @@ impl Shared {
         let learner = member.filter(|_| learns);
         let meter = learner.map(|learner| Meter::new(Arc::clone(&self.metrics), learner));
         let outbox = Arc::new(Outbox::measured(meter));
-        self.links.lock().insert(link, Link { member, outbox, tasks: Vec::new() });
+        self.links.lock().insert(link, Link { member, outbox, tasks: Vec::new(), unanswered: None });
     }
 
     /// A task of a link: it ends with it.
@@ -150,6 +160,11 @@ impl Shared {
         let Some(ended) = self.links.lock().remove(&link) else { return };
         let told = !ended.outbox.was_hung_up();
         ended.tasks.iter().for_each(AbortHandle::abort);
+        if let Some((at, _)) = ended.unanswered {
+            warn!(
+                "{at} accepted a connection but sent no packet; that member's other addresses are tried first"
+            );
+        }
         if told {
             self.acceptor.complaints.ended(ended.member, &why);
             self.tell(LinkEvent::Down { link, why });
@@ -200,6 +215,7 @@ impl Links {
             events,
             ensembles: RwLock::default(),
             links: Mutex::default(),
+            histories: Mutex::default(),
             listeners,
             accepted: AtomicU64::new(2),
             held: watch::Sender::new(None),

@@ -424,3 +424,26 @@ async fn strangers_never_reach_the_core() {
     leader.links.send(down, commit(1));
     assert_eq!(learner.packets().await[0].zxid, Zxid(1));
 }
+
+#[tokio::test]
+async fn an_address_that_delivered_nothing_goes_last() {
+    let (mut leader, mut learner) = pair();
+    let proxy = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut ensemble = Ensemble::clone(&learner.links.shared.ensembles.read()[0]);
+    let quorum_port = proxy.local_addr().unwrap().port();
+    let silent = MemberAddress { host: "127.0.0.1".to_owned(), quorum_port, election_port: 1 };
+    ensemble.members.get_mut(&1).unwrap().addresses.insert(0, silent);
+    learner.links.set_ensembles(&Arc::new(ensemble), None);
+
+    // The leader's own port is still closed, so the silent address wins.
+    learner.links.dial(LinkId(1), ServerId(1), Port::Quorum);
+    assert!(matches!(learner.event().await, LinkEvent::Up { .. }));
+    learner.links.hangup(LinkId(1), "no answer");
+    let history = Arc::clone(&learner.links.shared.histories.lock()[&(ServerId(1), Port::Quorum)]);
+    assert!(history.delay(proxy.local_addr().unwrap(), LIMIT).is_some());
+
+    let down = linked(&mut leader, &mut learner, LinkId(3)).await;
+    leader.links.send(down, commit(1));
+    learner.packets().await;
+    assert_eq!(history.delay(([127, 0, 0, 1], leader.port).into(), LIMIT), None);
+}

@@ -1,0 +1,97 @@
+//! Remembers which addresses of a member accepted a connection and then delivered nothing.
+//!
+//! A proxy without a backend completes the TCP handshake, so it can win every race between a member's addresses. Such an
+//! address is tried last in later dials. It is never excluded, because the member itself may have been the silent one.
+//!
+//! A connection counts as silent from the moment it is made until the member is heard from. That covers every way in
+//! which it can end, including the cancellation of its task.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tracing::info;
+
+use super::dial::Dialled;
+use crate::limits::{SILENT_ADDRESS_DELAY_MS, SILENT_ADDRESSES};
+
+/// The history of one port of one member.
+#[derive(Debug, Default)]
+pub struct AddressHistory {
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The addresses whose last connection delivered nothing, oldest first.
+    silent: Vec<SocketAddr>,
+    /// The address of the latest connection, until the member is heard from.
+    awaited: Option<SocketAddr>,
+}
+
+impl AddressHistory {
+    /// Records a connection that is about to be used.
+    pub fn connected(&self, dialled: &Dialled) {
+        self.forget(dialled.to);
+        if dialled.has_alternative {
+            self.await_answer(dialled.to);
+        }
+    }
+
+    fn await_answer(&self, address: SocketAddr) {
+        let mut state = self.state.lock();
+        if state.silent.len() >= SILENT_ADDRESSES {
+            state.silent.remove(0);
+        }
+        state.silent.push(address);
+        let previous = state.awaited.replace(address);
+        drop(state);
+        if let Some(previous) = previous.filter(|previous| *previous != address) {
+            info!("a member has not answered the connection to {previous}; trying its address {address}");
+        }
+    }
+
+    /// The member has answered the latest connection.
+    pub fn answered(&self) {
+        let mut state = self.state.lock();
+        if let Some(address) = state.awaited.take() {
+            state.silent.retain(|silent| *silent != address);
+        }
+    }
+
+    /// Gives an address its usual place in the race again.
+    pub fn forget(&self, address: SocketAddr) {
+        self.state.lock().silent.retain(|silent| *silent != address);
+    }
+
+    /// How long a silent address waits in a dial that may take `limit`. The most recently silent one waits longest, so
+    /// the addresses take turns if all are silent.
+    pub fn delay(&self, address: SocketAddr, limit: Duration) -> Option<Duration> {
+        let state = self.state.lock();
+        let rank = state.silent.iter().position(|silent| *silent == address)? + 1;
+        let longest = Duration::from_millis(SILENT_ADDRESS_DELAY_MS).min(limit / 2);
+        Some(longest * u32::try_from(rank).ok()? / u32::try_from(state.silent.len()).ok()?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silent_addresses_take_turns_until_one_answers() {
+        let [first, second] = [1, 2].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let history = AddressHistory::default();
+        let delays = |limit| {
+            [first, second].map(|at| history.delay(at, Duration::from_millis(limit)).map(|d| d.as_millis()))
+        };
+        history.await_answer(first);
+        assert_eq!(delays(5000), [Some(500), None]);
+        history.await_answer(second);
+        assert_eq!(delays(5000), [Some(250), Some(500)]);
+        assert_eq!(delays(200), [Some(50), Some(100)], "every address is tried within the limit");
+        history.answered();
+        history.answered();
+        assert_eq!(delays(5000), [Some(500), None]);
+    }
+}
