@@ -44,22 +44,45 @@ pub fn any_of(list: &[Acl], perms: i32, caller: Caller<'_>) -> bool {
         return entries.any(|entry| caller.identities.iter().any(|held| matches(held, entry, caller)));
     }
     // A client can add hundreds of digests. Like certificates they match only an equal id, so they can be searched.
-    let (mut exact, others): (Vec<&Id>, Vec<&Id>) =
-        caller.identities.iter().partition(|held| matches!(held.scheme.as_str(), "digest" | "x509"));
+    let is_exact = |held: &&Id| matches!(held.scheme.as_str(), "digest" | "x509");
+    let others: Vec<&Id> = caller.identities.iter().filter(|held| !is_exact(held)).collect();
+    let mut exact: Vec<_> = caller.identities.iter().filter(is_exact).map(search_key).collect();
     exact.sort_unstable();
     entries.any(|entry| {
-        let equal = exact.binary_search(&&entry.id).ok().map(|at| &exact[at]);
-        equal.into_iter().chain(&others).any(|held| matches(held, entry, caller))
+        exact.binary_search(&search_key(&entry.id)).is_ok_and(|at| matches(exact[at].1, entry, caller))
+            || others.iter().any(|held| matches(held, entry, caller))
     })
 }
 
+/// Orders identities by their last bytes first. A digest ends with its hash, so nearly every step of a search compares
+/// two integers instead of two pairs of strings.
+fn search_key(id: &Id) -> (u64, &Id) {
+    (id.id.as_bytes().last_chunk().map_or(0, |tail| u64::from_le_bytes(*tail)), id)
+}
+
 /// The units of work of [`any_of`] in the worst case. It is 0 for lists and callers of the usual size.
-pub fn check_cost(list: &[Acl], caller: Caller<'_>) -> u64 {
+fn check_cost(list: &[Acl], caller: Caller<'_>) -> u64 {
     if caller.providers.skip_acl {
         return 0;
     }
     let entries: usize = list.iter().map(|entry| 1 + entry.id.id.len() / ACL_ID_BYTES_AN_ENTRY).sum();
     ((entries + caller.identities.len()) / ACL_ENTRIES_A_UNIT) as u64
+}
+
+/// The result of a permission check.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CheckOutcome {
+    pub is_allowed: bool,
+    /// The units of work that the check took.
+    pub cost: u64,
+}
+
+impl CheckOutcome {
+    /// Runs [`any_of`].
+    #[inline]
+    pub fn of(list: &[Acl], perms: i32, caller: Caller<'_>) -> CheckOutcome {
+        CheckOutcome { is_allowed: any_of(list, perms, caller), cost: check_cost(list, caller) }
+    }
 }
 
 /// The permission checks of one request. Adds up their cost, so that a step can stop in time, and remembers the verdicts
@@ -81,12 +104,17 @@ struct Verdict {
 impl AclChecks {
     /// Like [`any_of`]. `caller` must be the same in all calls until [`AclChecks::forget_verdicts`].
     pub fn any_of(&self, list: &Arc<[Acl]>, perms: i32, caller: Caller<'_>) -> bool {
+        self.check_once(list, perms, || CheckOutcome::of(list, perms, caller))
+    }
+
+    /// Like [`AclChecks::any_of`], but gets a verdict that it does not remember from `check`.
+    #[inline]
+    pub fn check_once(&self, list: &Arc<[Acl]>, perms: i32, check: impl FnOnce() -> CheckOutcome) -> bool {
         let key = (list.as_ptr().addr(), perms);
         if let Some(verdict) = self.verdicts.borrow().get(&key) {
             return verdict.is_allowed;
         }
-        let is_allowed = any_of(list, perms, caller);
-        let cost = check_cost(list, caller);
+        let CheckOutcome { is_allowed, cost } = check();
         self.cost.set(self.cost.get() + cost);
         if cost > 0 && !mutant::on("acl-checks-unbounded") {
             self.verdicts.borrow_mut().insert(key, Verdict { is_allowed, _list: list.clone() });
@@ -263,6 +291,16 @@ mod tests {
             let others = (0..20).map(|n| acl(perms::ALL, "digest", &format!("v{n}:x")));
             let list: Vec<Acl> = others.chain([last.clone()]).collect();
             assert_eq!(with(&ids, |c| any_of(&list, perms::READ, c)), expected, "{last:?}");
+        }
+    }
+
+    #[test]
+    fn identities_that_end_alike_are_told_apart() {
+        let names: Vec<String> = (0..20).map(|n| format!("u{n}:the-same-hash")).collect();
+        let ids: Vec<(&str, &str)> = names.iter().map(|name| ("digest", name.as_str())).collect();
+        for n in 0..40 {
+            let list = vec![acl(perms::READ, "digest", &format!("u{n}:the-same-hash")); 20];
+            assert_eq!(with(&ids, |c| any_of(&list, perms::READ, c)), n < 20, "{n}");
         }
     }
 

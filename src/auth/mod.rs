@@ -18,7 +18,7 @@ pub mod rules;
 pub mod sasl;
 mod x509;
 
-pub use acl::{AclChecks, Caller, Fixup, all_of, any_of, check_cost, fix_up, is_super, masked};
+pub use acl::{AclChecks, Caller, CheckOutcome, Fixup, all_of, any_of, fix_up, is_super, masked};
 pub use digest::{DigestAlgorithm, generate as generate_digest};
 
 pub use x509::identities as x509_identities;

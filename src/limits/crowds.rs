@@ -36,6 +36,15 @@ pub const ACL_ID_BYTES_AN_ENTRY: usize = 256;
 /// check does not compare every entry with every identity.
 pub const ACL_COMPARED_PAIRWISE: usize = 8;
 
+/// Entries from which an ACL is long enough for a connection to cache its verdict.
+pub const ACL_CACHED_FROM_ENTRIES: usize = 64;
+
+/// Verdicts on long ACLs that a connection caches.
+pub const ACL_CACHED_VERDICTS: usize = 8;
+
+/// Units of ACL work after which a connection yields its thread to the others: about 4,000 entries.
+pub const ACL_WORK_BEFORE_YIELD: u32 = 256;
+
 /// Bytes of data, written or answered, that cost as much as a change of a znode.
 pub const BYTES_A_UNIT: usize = 512;
 

@@ -66,7 +66,7 @@ pub struct Connection<S, V: Service> {
     held: bool,
     /// The service has more of a long answer, to be taken when `unsent` is sent.
     more: bool,
-    /// The frame at the front of `left` needs more work before it can be answered.
+    /// The frame at the front of `left` is offered again after other connections have run.
     later: bool,
     /// The service knows that it is over.
     over: bool,
@@ -239,7 +239,12 @@ where
         }
         self.service.lend(self.place.client(), &mut scratch.output);
         let mut batch = V::Batch::default();
-        self.parse_leftover(self.service.now(), &mut batch);
+        let now = self.service.now();
+        self.parse_leftover(now, &mut batch);
+        if self.later {
+            // The client is not idle: its socket is not read until the server has caught up with these frames.
+            self.place.touch(now.mono);
+        }
         self.service.submit(batch);
     }
 

@@ -57,7 +57,8 @@ pub enum Flow {
 pub enum Verdict {
     /// Answered, or on its way.
     Taken,
-    /// A part of the work for it is done: it is to be handed on again, after others had their turn.
+    /// The frame needs more work, or its connection has used up its turn. It is offered again after other connections
+    /// have run.
     Later,
     /// The connection has to go; bytes that are outgoing already are still sent.
     Close(CloseReason),

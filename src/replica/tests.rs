@@ -11,6 +11,7 @@ mod load;
 mod local;
 mod login;
 mod long;
+mod long_acls;
 mod order;
 mod reconnect;
 mod rights;

@@ -90,6 +90,10 @@ fn request(
         return finish;
     }
     conn.track_reconnect(op);
+    if op == Some(OpCode::Ping) {
+        // Clients ping when they are idle, and an idle connection has to stay small.
+        conn.forget_verdicts();
+    }
     let served = op.filter(|op| serves(*op));
     // A limit never refuses a ping or the close of a session.
     let over_limit = over_limit && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
@@ -110,6 +114,7 @@ fn request(
         long = long_answer::is_long(shared, &store, &ask);
         if !long {
             read::answer(shared, &store, &ask, now.mono);
+            conn.charge_acl_work(checks.cost());
             return Accepted::Answered;
         }
     }

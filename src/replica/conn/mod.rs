@@ -10,7 +10,9 @@
 pub mod accept;
 pub mod login;
 mod login_state;
+mod permissions;
 mod reconnect;
+mod verdicts;
 mod withheld;
 
 use crate::auth::sasl::Login;
@@ -29,6 +31,7 @@ use std::sync::atomic::{
     AtomicBool, AtomicI32, AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering,
 };
 use std::sync::{Arc, OnceLock};
+use verdicts::VerdictCache;
 use withheld::WithheldEvents;
 
 /// How a connection's task learns that bytes wait for it.
@@ -150,6 +153,16 @@ struct Busy {
     /// The names of the children that the connection is listing, until they are complete.
     names: Option<Arc<ChildNames>>,
     withheld: WithheldEvents,
+    verdicts: VerdictCache,
+}
+
+impl Busy {
+    fn is_unused(&self) -> bool {
+        self.large.waiting.is_empty()
+            && self.names.is_none()
+            && self.withheld.is_empty()
+            && self.verdicts.is_empty()
+    }
 }
 
 /// The counters that `cons` reports. Nothing depends on them, so all accesses are relaxed.
@@ -212,6 +225,8 @@ pub struct Conn {
     long_read: AtomicBool,
     /// Whether events that it may not read are kept: see [`reconnect`].
     is_reconnecting: AtomicBool,
+    /// Units of ACL work on its own thread since it last yielded for them: see [`permissions`].
+    acl_work: AtomicU32,
     busy: Mutex<Option<Box<Busy>>>,
     read_only_byte: AtomicBool,
     session: OnceLock<Arc<Session>>,
@@ -250,6 +265,7 @@ impl Conn {
             has_large: AtomicBool::new(false),
             long_read: AtomicBool::new(false),
             is_reconnecting: AtomicBool::new(false),
+            acl_work: AtomicU32::new(0),
             busy: Mutex::default(),
             read_only_byte: AtomicBool::new(true),
             session: OnceLock::new(),
@@ -571,10 +587,7 @@ impl Conn {
 
 /// Frees the state if none of it is in use.
 fn release(held: &mut Option<Box<Busy>>) {
-    if held
-        .as_ref()
-        .is_some_and(|busy| busy.large.waiting.is_empty() && busy.names.is_none() && busy.withheld.is_empty())
-    {
+    if held.as_deref().is_some_and(Busy::is_unused) {
         *held = None;
     }
 }

@@ -11,7 +11,7 @@
 use super::Conn;
 use super::withheld::WithheldEvents;
 use crate::auth::rules::event_bits;
-use crate::auth::{AclChecks, Caller, any_of, check_cost};
+use crate::auth::{AclChecks, Caller};
 use crate::proto::{OpCode, event_frame};
 use crate::replica::observe::Event;
 use crate::replica::shared::Shared;
@@ -53,9 +53,10 @@ impl Conn {
         // This repeats only if the connection authenticates at the same moment.
         loop {
             let identities = self.identities();
-            let caller = Caller { providers: &shared.config.providers, identities: &identities };
-            *work += check_cost(&event.acl, caller) as usize;
-            if any_of(&event.acl, event_bits(event.kind), caller) {
+            let outcome =
+                self.check_acl(&shared.config.providers, &identities, &event.acl, event_bits(event.kind));
+            *work += outcome.cost as usize;
+            if outcome.is_allowed {
                 return true;
             }
             if self.withhold(event, &identities) {
@@ -98,6 +99,7 @@ impl Conn {
         let checks = AclChecks::default();
         let is_allowed = |event: &mut Change<'_>| checks.any_of(&event.acl, event_bits(event.kind), caller);
         let allowed = self.with_busy(|busy| busy.withheld.take_if(is_allowed));
+        self.charge_acl_work(checks.cost());
         for event in allowed {
             let before = queue.bytes.len();
             event_frame(&mut queue.bytes, event.zxid, event.kind, &event.path);

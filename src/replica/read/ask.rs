@@ -1,7 +1,7 @@
 //! A read request, and the permission checks for it.
 
 use crate::auth::rules::rule;
-use crate::auth::{AclChecks, Caller, Identities};
+use crate::auth::{AclChecks, Identities};
 use crate::error::Code;
 use crate::jute::Writer;
 use crate::jute::records::write_stat;
@@ -45,12 +45,13 @@ pub fn watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
 
 pub fn may(shared: &Shared, ask: &Ask<'_>, list: &AclList, bits: i32) -> bool {
     let providers = &shared.config.providers;
+    let check = |identities: &Identities| {
+        ask.checks.check_once(list, bits, || ask.conn.check_acl(providers, identities, list, bits))
+    };
     match ask.holder {
-        Holder::Held(identities) => ask.checks.any_of(list, bits, Caller { providers, identities }),
+        Holder::Held(identities) => check(identities),
         Holder::Live if world_allows(list, bits) => true,
-        Holder::Live => {
-            ask.checks.any_of(list, bits, Caller { providers, identities: &ask.conn.identities() })
-        }
+        Holder::Live => check(&ask.conn.identities()),
     }
 }
 

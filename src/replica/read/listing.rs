@@ -42,7 +42,9 @@ pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
     let ask =
         Ask { conn, xid: header.xid, op, record, holder: Holder::Live, checks, received: Instant::default() };
     let store = shared.store();
-    let Some(node) = readable(shared, &store, &ask, &path) else {
+    let node = readable(shared, &store, &ask, &path);
+    conn.charge_acl_work(checks.cost());
+    let Some(node) = node else {
         // The parent may have shrunk since the last call.
         conn.forget_names();
         return true;

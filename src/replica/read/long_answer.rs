@@ -26,7 +26,7 @@ fn piece_size(shared: &Shared) -> usize {
 pub fn is_long(shared: &Shared, store: &Store, ask: &Ask<'_>) -> bool {
     match ask.op {
         OpCode::GetEphemerals => has_long_ephemerals(store, ask.conn.session_id().0, piece_size(shared)),
-        OpCode::MultiRead => has_long_parts(store, ask.record, piece_size(shared)),
+        OpCode::MultiRead => has_long_parts(store, ask, piece_size(shared)),
         _ => false,
     }
 }
@@ -40,17 +40,18 @@ fn has_long_ephemerals(store: &Store, session: i64, most: usize) -> bool {
         })
 }
 
-fn has_long_parts(store: &Store, record: &[u8], most: usize) -> bool {
+fn has_long_parts(store: &Store, ask: &Ask<'_>, most: usize) -> bool {
+    let identities = ask.conn.identities().len();
     let (mut cursor, mut size) = (MultiCursor::default(), 0);
     while size <= most
-        && let Ok(Some(part)) = cursor.next(record)
+        && let Ok(Some(part)) = cursor.next(ask.record)
     {
         let node = part.request.path().and_then(|path| store.tree.get(path));
         size += 1 + node.map_or(0, |node| match part.op {
             OpCode::GetChildren => node.child_count() + node.list_bytes() / BYTES_A_UNIT,
             _ => node.data_len() / BYTES_A_UNIT,
         });
-        size += node.map_or(0, |node| READS_A_PART * (node.acl().len() / ACL_ENTRIES_A_UNIT));
+        size += node.map_or(0, |node| READS_A_PART * ((node.acl().len() + identities) / ACL_ENTRIES_A_UNIT));
     }
     size > most
 }

@@ -111,8 +111,11 @@ pub fn begin(
             return None;
         }
         let before = all.size_hint().0;
-        conn.push(|out| set_batch(shared, &store, conn, seen, &mut all, out))?;
-        if before - all.size_hint().0 < WATCHES_SET_AT_ONCE {
+        let work = conn.push(|out| set_batch(shared, &store, conn, seen, &mut all, out))?;
+        let handled = before - all.size_hint().0;
+        // Each path counts as one unit, and the rest is the cost of its check.
+        conn.charge_acl_work((work - handled) as u64);
+        if handled < WATCHES_SET_AT_ONCE {
             // Long ACLs have ended the batch early. The core spreads such work over steps; this thread cannot.
             break;
         }

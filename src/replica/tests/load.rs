@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::auth::DigestAlgorithm;
-use crate::limits::{REAPED_UNDER_WAY, STEP_WORK};
+use crate::limits::{ACL_CACHED_VERDICTS, REAPED_UNDER_WAY, STEP_WORK};
 use std::time::Duration;
 
 const PARTS: usize = 20;
@@ -73,7 +73,7 @@ fn long_multis_in_a_row_do_not_accumulate_applied_changes() {
 }
 
 /// Znodes that each have a long ACL of their own, which allows a client that it also returns.
-fn with_long_acls(paths: &[String]) -> (World, Arc<Conn>) {
+pub(super) fn with_long_acls(paths: &[String]) -> (World, Arc<Conn>) {
     let mut w = World::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1));
     let conn = w.connect();
     for path in paths {
@@ -107,11 +107,18 @@ fn checks_of_long_acls_end_a_step_and_are_not_repeated() {
 
 #[test]
 fn checks_of_long_acls_count_for_queued_reads_and_for_notifications() {
-    let (mut w, conn) = with_long_acls(&["/a".to_owned()]);
+    // No verdict is cached: the reads go round more lists than a connection remembers, and the watchers are idle.
+    let paths: Vec<String> = (0..=ACL_CACHED_VERDICTS).map(|n| format!("/a{n}")).collect();
+    let (mut w, conn) = with_long_acls(&paths);
     let watchers: Vec<_> = (0..30).map(|_| w.connect()).collect();
-    watchers.iter().for_each(|watcher| _ = w.ask(watcher, OpCode::GetData, &get("/a", true)));
-    w.send(&conn, 1, OpCode::SetData, &set("/a", b"x"));
-    (0..30).for_each(|n| _ = w.send(&conn, 2 + n, OpCode::GetData, &get("/a", false)));
+    for watcher in &watchers {
+        w.ask(watcher, OpCode::GetData, &get("/a0", true));
+        w.ask(watcher, OpCode::Ping, &Request::Ping);
+    }
+    w.send(&conn, 1, OpCode::SetData, &set("/a0", b"x"));
+    for (xid, path) in (2..32).zip(paths.iter().cycle()) {
+        w.send(&conn, xid, OpCode::GetData, &get(path, false));
+    }
     let (mut events, mut replies) = (0, 0);
     while conn.in_flight() > 0 {
         w.sync();

@@ -273,6 +273,9 @@ impl Service for Front {
 
     #[inline]
     fn request(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> Verdict {
+        if conn.renew_spent_acl_budget() {
+            return Verdict::Later;
+        }
         if self.fair_share.is_on() {
             return self.hand_on_in_turn(conn, body, now, batch);
         }

@@ -247,6 +247,9 @@ impl Front {
             let Some(outcome) = client.process_oldest(state, process) else { break };
             outcome?;
             self.check_backpressure(client, conn, now)?;
+            if conn.renew_spent_acl_budget() {
+                break;
+            }
         }
         Ok(())
     }
