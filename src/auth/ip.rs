@@ -24,7 +24,7 @@ pub fn valid(id: &str) -> bool {
     match id.split_once('/') {
         None => parse(id).is_some(),
         Some((addr, bits)) => match (parse(addr), bits.parse::<i64>()) {
-            (Some(a), Ok(bits)) => (0..=width(&a)).contains(&bits),
+            (Some(addr), Ok(bits)) => (0..=addr.width).contains(&bits),
             _ => false,
         },
     }
@@ -37,31 +37,30 @@ pub fn matches(held: &str, wanted: &str) -> bool {
         Some((addr, bits)) => (addr, Some(bits)),
     };
     let (Some(net), Some(held)) = (parse(addr), parse(held)) else { return false };
-    if net.len() != held.len() {
+    if net.width != held.width {
         return false;
     }
     let bits = match bits.map(str::parse::<i64>) {
-        None => width(&net),
-        Some(Ok(b)) if (0..=width(&net)).contains(&b) => b,
+        None => net.width,
+        Some(Ok(b)) if (0..=net.width).contains(&b) => b,
         Some(_) => return false,
     };
-    net.iter().zip(&held).enumerate().all(|(i, (a, b))| {
-        let here = (bits - 8 * i as i64).clamp(0, 8) as u32;
-        let mask = (0xff00u32 >> here) as u8;
-        a & mask == b & mask || mutant::on("network-wide")
+    let common_prefix = i64::from((net.bits ^ held.bits).leading_zeros());
+    common_prefix >= bits || mutant::on("network-wide")
+}
+
+/// An address of either family. Parsing it allocates nothing, because a check does so for each entry of an ACL.
+struct Address {
+    /// Aligned to the most significant bit.
+    bits: u128,
+    width: i64,
+}
+
+fn parse(text: &str) -> Option<Address> {
+    Some(match text.parse().ok()? {
+        IpAddr::V4(v4) => Address { bits: u128::from(v4.to_bits()) << 96, width: 32 },
+        IpAddr::V6(v6) => Address { bits: v6.to_bits(), width: 128 },
     })
-}
-
-fn width(addr: &[u8]) -> i64 {
-    8 * addr.len() as i64
-}
-
-fn parse(text: &str) -> Option<Vec<u8>> {
-    match text.parse::<IpAddr>() {
-        Ok(IpAddr::V4(v4)) => Some(v4.octets().to_vec()),
-        Ok(IpAddr::V6(v6)) => Some(v6.octets().to_vec()),
-        Err(_) => None,
-    }
 }
 
 #[cfg(test)]
@@ -80,6 +79,9 @@ mod tests {
         assert!(matches("0:0:0:0:0:0:0:1", "::1"));
         assert!(!matches("10.1.2.3", "10.1.2.3/33"));
         assert!(!matches("10.1.2.3", "x"));
+        assert!(!matches("10.1.2.3", "10.1.2.2") && matches("10.1.2.3", "10.1.2.2/31"));
+        assert!(!matches("::1", "::") && matches("::1", "::/127"));
+        assert!(!matches("0.0.0.0", "::/0") && !matches("::", "0.0.0.0/0"));
     }
 
     #[test]
