@@ -179,7 +179,7 @@ where
                     n => self.take_in(n, scratch),
                 },
             }
-            if self.service.is_over_limit(self.place.client()) {
+            if self.later || self.service.is_over_limit(self.place.client()) {
                 break;
             }
         }

@@ -121,6 +121,26 @@ async fn a_frame_that_needs_more_work_is_offered_again_before_those_behind_it() 
 }
 
 #[tokio::test]
+async fn a_postponed_frame_ends_the_turn_and_its_client_is_not_idle() {
+    let service = Arc::new(Echo::default());
+    let registry = Registry::new(None, None, 1000);
+    let (near, mut far) = duplex(1000);
+    let place =
+        registry.admit(peer(), Instant(1), |id, waker| service.open(id, peer(), waker)).expect("room");
+    let limits = Arc::new(ConnectionLimits { max_frame: MAX_FRAME, large: None });
+    let mut connection = Connection::new(near, Arc::clone(&service), place, limits);
+    far.write_all(&[connect_frame(0), frame(b"late")].concat()).await.expect("written");
+    for (turn, ms) in [(1, 10), (2, 5000)] {
+        service.now_ms.store(ms, Relaxed);
+        assert!(Pin::new(&mut connection).poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        assert_eq!(service.offers.load(Relaxed), turn);
+        registry.sweep(&*service, Instant::from_millis(ms), false);
+    }
+    assert!(Pin::new(&mut connection).poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    assert!(service.closed.lock().is_empty());
+}
+
+#[tokio::test]
 async fn a_slow_reader_of_a_long_answer_has_one_portion_of_it() {
     let mut rig = Rig::connected(10_000).await;
     rig.far.write_all(&[frame(b"long"), frame(b"two")].concat()).await.expect("written");
