@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * The member decides ([`crate::zab::sites`]); this command asks once, and then only watches.
-//! * Ends with 0 when this site serves or a dry run finds no objection, with 1 when the member refused or did not
+//! * Exits with status 0 when this site serves or a dry run finds no objection, with 1 when the member refused or did not
 //!   answer or the site does not serve in time, with 2 when nobody could be asked.
 //! * A failure after the request was sent says what may have changed.
 

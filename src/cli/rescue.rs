@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * Ends with 0 when the server gave the rights, with 1 when it refused or did not answer, with 2 when
+//! * Exits with status 0 when the server gave the rights, with 1 when it refused or did not answer, with 2 when
 //!   nobody could be asked.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};

@@ -215,7 +215,7 @@ pub fn closed(acl: &[Acl], owner: &Id) -> Vec<Acl> {
     list
 }
 
-/// The argument of `--owner` is not the identity of somebody in particular.
+/// The argument of `--owner` does not name a particular identity.
 #[derive(Debug, thiserror::Error)]
 #[error("--owner {0}: give scheme:id, such as sasl:hbase")]
 pub struct BadOwner(String);

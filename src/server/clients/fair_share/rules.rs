@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * Whoever has proven to be a super user falls under none: no limit locks out who has to repair it.
-//! * A subject that somebody uses has one [`Meter`], whichever connection asks. The meter outlives the subject's
+//! * A subject that is in use has one [`Meter`], whichever connection asks. The meter outlives the subject's
 //!   last connection until its allowance is full again, so reconnecting does not clear a debt.
 
 use std::collections::HashMap;
