@@ -14,7 +14,7 @@ use super::keys::{Key, Kind, Status};
 use super::values::{Checked, Value, check};
 
 /// Keys of Oxkeeper alone, or what they begin with: whoever writes one means it, so a wrong value stops the start.
-const OWN: [&str; 26] = [
+const OWN: &[&str] = &[
     "acl.compare.shortName",
     "admin.auth.",
     "audit.file",
@@ -22,6 +22,7 @@ const OWN: [&str; 26] = [
     "audit.required",
     "audit.whenFull",
     "compatibleErrorCodes",
+    "electionHoldMs",
     "emptyMemberWait",
     "kerberos.allowedRealms",
     "kerberos.keytab",

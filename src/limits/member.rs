@@ -16,6 +16,14 @@ pub const LEADER_LINKS: usize = 4096;
 /// sessions within one is more than a server holds.
 pub const LEADER_ENDED_SESSIONS: usize = 65_536;
 
+/// A connection is held through an election for at most its session timeout divided by this. Clients give up after a
+/// third (kazoo, counted from its ping) or two thirds (Java and C) of the timeout without a reply.
+pub const HOLD_SHARE_OF_TIMEOUT: u32 = 4;
+
+/// The size of the history that a member keeps unapplied for the sake of its held connections. A member that has missed
+/// more than this closes them.
+pub const HELD_HISTORY_BYTES: usize = 128 << 20;
+
 /// Bytes of packets that a learner holds while its disk installs a snapshot or cuts its log; past it
 /// it leaves the leader, and comes again.
 pub const LEARNER_HELD_BYTES: usize = 256 << 20;

@@ -73,6 +73,8 @@ own! {
     damaged_sets_kept Gauge "Sets of damaged files that were set aside in the data directories (version-2.damaged-*).";
     damaged_tails_kept Gauge "Ends of the log that a start cut off although they may have been acknowledged (oxkeeper/cut/damaged.*).";
     leader_refused Gauge "1 while this member refuses to follow a leader that lacks committed transactions.";
+    connections_held Counter "Client connections that were kept open when this member lost its role.";
+    held_connections_closed Counter "Those of them that had to be closed before this member served again.";
     site_generation Gauge "Promotions so far: the first site votes while it is even, the second while it is odd.";
     site_unconfirmed Gauge "1 while this member does not vote because the other site may have been promoted.";
     site_lag_seconds Gauge "At the standby site: whole seconds since the own copy was last known to be complete.";

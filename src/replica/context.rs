@@ -37,9 +37,11 @@ impl Context<'_> {
         self.wakeups.drop_conn(self.shared, conn, why);
     }
 
-    /// Gives up the request that waits for a transaction, if there is one. Its client gets no reply.
+    /// Gives up the request that waits for a transaction, if there is one. Its connection is closed, because
+    /// the client must not get later replies without this one.
     pub fn abandon(&mut self, source: Source) {
         if let Some(conn) = source.into_conn() {
+            conn.close_after_flush();
             self.finish_flight(&conn);
         }
     }

@@ -24,7 +24,8 @@
 //! * The notifications of a transaction leave before any reply that is computed after that transaction.
 //! * A transaction is applied only after it is durable: on the local disk of a standalone server, or on a quorum.
 //! * After each transaction the tree has the digest that was computed at admission, or the member stops serving.
-//! * During an election the tree contains exactly the transactions that are durable in the local log.
+//! * During an election the tree contains exactly the transactions that are durable in the local log. While connections are
+//!   held, those that are not known to be committed are in the pipeline instead (`node::hold`).
 
 mod admit;
 mod apply;
@@ -69,11 +70,11 @@ pub use digest_state::Divergence;
 pub use input::{Accepted, Input, Recovered, StorageState};
 pub use io::{DiskDone, DiskOp};
 pub use node::{BadProposal, CannotPropose, Node};
-pub use observe::{Applied, Event, Observe, Round, SessionEvent, SessionQueue, Silent, Work};
+pub use observe::{Applied, Event, HoldEvent, Observe, Round, SessionEvent, SessionQueue, Silent, Work};
 pub use read::listing::prepare;
 pub use recovery::{DigestDifference, Rebuild};
 pub use request::Request;
-pub use role::ToLeader;
+pub use role::{LearnerLink, ToLeader};
 pub use shared::Shared;
 pub use snapshot::SnapshotTask;
 pub use store::Store;

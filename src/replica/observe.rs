@@ -113,6 +113,8 @@ pub enum Event<'a> {
     Round(Round),
     /// A leader without a quorum gives up, because a member that voted for it has started a new election.
     LeftByVoter,
+    /// Connections are held between two roles.
+    Hold(HoldEvent),
     /// The synchronization of a learner begins or ends.
     Sync {
         /// Whether it includes a snapshot.
@@ -256,4 +258,15 @@ pub struct Silent;
 
 impl Observe for Silent {
     fn note(&self, _: &Event<'_>) {}
+}
+
+/// What happens to the connections that a member keeps open through an election.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum HoldEvent {
+    /// The role has ended.
+    Begins { connections: usize },
+    /// These connections cannot be kept any longer.
+    Closes { connections: usize, why: &'static str },
+    /// A new role serves the remaining connections, beginning with the requests that have waited.
+    Resumes { connections: usize, requests: usize },
 }

@@ -1,7 +1,7 @@
 //! A client's request on its way through the node, first as received and then as a transaction.
 
 use super::audited_write::Asked;
-use super::conn::Conn;
+use super::conn::{Conn, Phase};
 use super::observe::Event;
 use super::read::ask::{Ask, Holder};
 use super::read::set_watches::UnsetWatches;
@@ -10,6 +10,7 @@ use super::store::Store;
 use crate::auth::{AclChecks, Identities};
 use crate::error::Code;
 use crate::proto::{OpCode, error_reply};
+use crate::session::Session;
 use crate::txn::{Record, Txn, UnreadParts, kind};
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, Zxid};
@@ -108,11 +109,34 @@ pub(super) struct Origin {
     /// On a learner: the parts of a multi that the client sent as `create2`. The leader's transaction has them as
     /// `create`, but their results must include the stat.
     pub create2_parts: Vec<usize>,
+    /// The request's record and identities, in case it has to be submitted to another leader. `None` for the creation of
+    /// a session, and on a standalone server.
+    pub request: Option<(Bytes, Identities)>,
 }
 
 impl Origin {
     pub fn new(conn: Arc<Conn>, xid: i32, op: OpCode) -> Origin {
-        Origin { conn, xid, op, asked: None, create2_parts: Vec::new() }
+        Origin { conn, xid, op, asked: None, create2_parts: Vec::new(), request: None }
+    }
+
+    #[inline]
+    pub fn of_write(shared: &Shared, op: OpCode, request: Request) -> Origin {
+        let Request { conn, xid, record, identities, .. } = request;
+        let asked = Asked::new(shared, &conn, op, xid, &record, &identities);
+        let request = shared.is_member().then_some((record, identities));
+        Origin { conn, xid, op, asked, create2_parts: Vec::new(), request }
+    }
+
+    /// The request again, after it is certain that no transaction will come of its first submission. If the request
+    /// was not kept, only the connection is returned.
+    pub fn into_request(self, received: Instant) -> Result<Request, Arc<Conn>> {
+        let Origin { conn, xid, op, asked, request, .. } = self;
+        // The second submission is audited in place of the first. A closed connection has no second one.
+        if let Some(asked) = asked.filter(|_| conn.phase() != Phase::Closed) {
+            asked.set_result_recorded();
+        }
+        let Some((record, identities)) = request else { return Err(conn) };
+        Ok(Request { conn, xid, op: Some(op), record, identities, received, refusal: None, watches: None })
     }
 }
 
@@ -129,6 +153,8 @@ pub(super) enum Source {
     Queued,
     /// This leader, to confirm that it still leads before it answers the `sync` of one of its own clients.
     Confirms(Box<Request>),
+    /// This leader, to record that a client resumes its session here before it answers the connect request.
+    Resumes(Arc<Conn>, Arc<Session>),
 }
 
 impl Source {
@@ -137,7 +163,7 @@ impl Source {
         match self {
             Source::Client(origin) => Some(origin.conn),
             Source::Confirms(request) => Some(request.conn),
-            Source::Own | Source::Elsewhere | Source::Queued => None,
+            Source::Own | Source::Elsewhere | Source::Queued | Source::Resumes(..) => None,
         }
     }
 }

@@ -41,6 +41,10 @@ pub struct Shared {
     pub(super) observer: Arc<dyn Observe>,
     /// Whether the observer audits.
     audited: bool,
+    /// False on a standalone server.
+    is_member: bool,
+    /// Whether connections are held between two roles. All their requests then go to the core.
+    is_holding: AtomicBool,
 }
 
 impl std::fmt::Debug for Shared {
@@ -55,6 +59,7 @@ impl Shared {
         store: Store,
         sessions: Tracker,
         observer: Arc<dyn Observe>,
+        is_member: bool,
     ) -> Shared {
         let watches = Watches::with_seed(config.tree.hash_seed);
         let audited = observer.audits();
@@ -70,12 +75,28 @@ impl Shared {
             outstanding_bytes: AtomicUsize::new(0),
             observer,
             audited,
+            is_member,
+            is_holding: AtomicBool::new(false),
         }
     }
 
     /// The node's settings.
     pub fn config(&self) -> &ReplicaConfig {
         &self.config
+    }
+
+    pub(super) fn is_member(&self) -> bool {
+        self.is_member
+    }
+
+    /// Whether established connections stay open although the member has no role.
+    #[inline]
+    pub fn is_holding(&self) -> bool {
+        self.is_holding.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_holding(&self, is_holding: bool) {
+        self.is_holding.store(is_holding, Ordering::Release);
     }
 
     /// Locks the state for reading. Applying waits for the guard, so keep it short. The state may show the first parts of a

@@ -149,7 +149,7 @@ impl World {
     }
 
     /// What this leader says of a session that a learner asks about.
-    fn revalidate(&mut self, link: LinkId, touch: Touch) -> bool {
+    fn revalidate(&mut self, link: LearnerLink, touch: Touch) -> bool {
         let mut words = Vec::new();
         self.node.revalidate(link, touch, self.now);
         self.node.take_revalidations(&mut words);
@@ -247,4 +247,9 @@ fn headers(frames: &[Vec<u8>]) -> Vec<(i32, i32)> {
 /// Everything up to here is on an imaginary disk.
 fn durable(zxid: Zxid) -> Durable<Zxid> {
     Durable::new(zxid, &Synced::by_disk())
+}
+
+/// A learner whose link has the same number as the learner itself.
+const fn learner(number: u64) -> LearnerLink {
+    LearnerLink { server: crate::types::ServerId(number as i64), link: LinkId(number) }
 }

@@ -71,6 +71,11 @@ impl Session {
         self.closing.store(true, Ordering::Release);
     }
 
+    /// The close was never proposed, and is about to be submitted again.
+    pub fn cancel_closing(&self) {
+        self.closing.store(false, Ordering::Release);
+    }
+
     /// Does only this server know it? Such a session has no transaction and owns no ephemerals.
     pub fn is_local(&self) -> bool {
         self.local.load(Ordering::Acquire)
@@ -199,6 +204,20 @@ impl Tracker {
             return known.clone();
         }
         self.enter(Session::new(id, timeout_ms, local, now))
+    }
+
+    /// Tracks the session of a connection that was held through an election. The connection reports activity to this
+    /// very object, so it replaces the inherited entry.
+    pub fn adopt(&mut self, session: &Arc<Session>, now: Instant) {
+        session.touch(self.inherited_status(session.id).map_or(now, |status| status.heard));
+        self.inherited.timeouts.remove(&session.id.0);
+        if session.is_local() {
+            self.locals.insert(session.id);
+        }
+        // The bucket belongs to an earlier tracker.
+        session.bucket_ms.store(0, Ordering::Relaxed);
+        self.put(session, self.bucket(self.status(session)));
+        self.sessions.insert(session.id, session.clone());
     }
 
     /// Changes the time-out, as a renewal with another value does, and touches. A shorter

@@ -24,6 +24,7 @@ mod fates;
 mod faults;
 mod heap;
 mod history;
+mod holding;
 mod images;
 mod lagging;
 mod last_copy;

@@ -171,6 +171,8 @@ pub struct Plan {
     pub starts: Vec<Time>,
     /// For how long a running member may be without service, in runs whose faults allow such a bound.
     pub longest_outage: Option<Time>,
+    /// Whether a running member must not close any connection that is in use.
+    pub keeps_connections: bool,
     /// Is the trace printed?
     pub print: bool,
     /// The only checker that is on.
@@ -198,6 +200,7 @@ impl Plan {
             faults: None,
             starts: Vec::new(),
             longest_outage: None,
+            keeps_connections: false,
             print: false,
             only: None,
             off: BTreeSet::new(),

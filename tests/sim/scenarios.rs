@@ -14,6 +14,9 @@ use crate::dialling::{
     last_copy_sleeps_unawaited, silent_address, silent_address_and_late_leader, wrong_leader,
 };
 use crate::heap::{MS, SECOND};
+use crate::holding::{
+    changes_of_leader, clients_move_before_an_election, followers_rejoin, minority_with_longer_log,
+};
 use crate::last_copy::{abandoned_last_copy, emptied_majority, growth, lost_log_disk, old_damage};
 use crate::plan::Plan;
 use crate::sites::{failed_promotion, lone_survivor, two_sites};
@@ -437,6 +440,38 @@ pub const ALL: &[Scenario] = &[
         .shaped(pipelined),
     row("a sync waits for writes that were admitted after it", "sync-after-later-proposals", &["I11"], 0)
         .shaped(pipelined),
+    row("connections are closed at every election", "connections-end-with-role", &["I15"], 0)
+        .shaped(changes_of_leader),
+    row(
+        "requests that arrive during an election overtake those that were in flight",
+        "arrivals-before-resubmitted",
+        &["I11", "I12"],
+        0,
+    )
+    .shaped(changes_of_leader),
+    row(
+        "held clients see the history of a leader that is not established",
+        "hold-applies-unconfirmed",
+        &["I1", "I2", "I4"],
+        0,
+    )
+    .shaped(minority_with_longer_log),
+    row(
+        "a write whose transaction was truncated is not submitted again",
+        "truncated-write-stays-matched",
+        &["I11", "I12", "I15"],
+        0,
+    )
+    .shaped(minority_with_longer_log),
+    row(
+        "a write is sent again to a leader that may still have it",
+        "resubmitted-in-same-epoch",
+        &["I11", "I12"],
+        0,
+    )
+    .shaped(followers_rejoin),
+    row("a write is submitted again after its client has moved", "move-ignored", &["I11"], 0)
+        .shaped(clients_move_before_an_election),
     row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 37),
     row(
         "ZOOKEEPER-1863: a read overtakes a write of its session on a follower",

@@ -30,6 +30,7 @@ table! {
         "fastleader.minNotificationInterval" "zookeeper.fastleader.minNotificationInterval" from(1), "200" "ms" WORKS, "First pause between election notifications.";
         "fastleader.maxNotificationInterval" "zookeeper.fastleader.maxNotificationInterval" from(1), "60000" "ms" WORKS, "Longest pause between election notifications; 10 s at most for a member without a vote.";
         "leader.maxTimeToWaitForEpoch" "zookeeper.leader.maxTimeToWaitForEpoch" ANY_INT, "-1" "ms" WORKS, "A leader that waits this long for a quorum gives up when one of its voters looks again; -1 takes initLimit alone.";
+        "electionHoldMs" "zookeeper.electionHoldMs" from(0), "5000" "ms" WORKS, "Oxkeeper's own: how long client connections stay open while the member has no leader, but never longer than a quarter of their session timeout. With 0 they are closed at once, as in ZooKeeper.";
         "emptyMemberWait" "zookeeper.emptyMemberWait" ANY_INT, "-1" "ms" WORKS, "How long a member without data waits for voters that do not answer before it votes for a new, empty ensemble; -1 is initLimit ticks. It does not wait if all voters answer, or with selfRepair=false.";
         "leader.maxConcurrentSnapSyncs" "zookeeper.leader.maxConcurrentSnapSyncs" from(1), "10" "learners" WORKS, "Snapshots under way at which observers have to wait.";
         "leader.maxConcurrentDiffSyncs" "zookeeper.leader.maxConcurrentDiffSyncs" from(1), "100" "learners" WORKS, "Differences under way at which observers have to wait.";

@@ -54,6 +54,8 @@ pub struct Quorum {
     pub max_notification_interval: u32,
     /// `leader.maxTimeToWaitForEpoch`, milliseconds; `None` is off.
     pub max_time_to_wait_for_epoch: Option<u32>,
+    /// `electionHoldMs`.
+    pub election_hold_ms: u32,
     /// `emptyMemberWait`, milliseconds; `None` is `initLimit` ticks.
     pub empty_member_wait: Option<u32>,
     /// `leader.maxConcurrentSnapSyncs`.
@@ -158,6 +160,7 @@ impl Quorum {
             min_notification_interval: given.number("fastleader.minNotificationInterval"),
             max_notification_interval: given.number("fastleader.maxNotificationInterval"),
             max_time_to_wait_for_epoch: u32::try_from(given.int("leader.maxTimeToWaitForEpoch")).ok(),
+            election_hold_ms: u32::try_from(given.int("electionHoldMs")).unwrap_or(0),
             empty_member_wait: u32::try_from(given.int("emptyMemberWait")).ok(),
             max_concurrent_snap_syncs: given.number("leader.maxConcurrentSnapSyncs"),
             max_concurrent_diff_syncs: given.number("leader.maxConcurrentDiffSyncs"),

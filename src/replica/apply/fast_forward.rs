@@ -1,8 +1,9 @@
-//! The end of a role: clients are disconnected, and the tree is taken to the end of the local log.
+//! The end of a role: clients are disconnected or held, and the pipeline is reconciled with the local log.
 //!
 //! A member votes with the last zxid in its log, and a leader synchronizes it from that zxid. The tree must therefore
 //! contain every logged transaction, including those that were not committed when the role ended. No client sees them:
-//! the member serves again only after a new leader has either committed or truncated them.
+//! the member serves again only after a new leader has either committed or truncated them. If connections are held,
+//! those transactions stay in the pipeline until a new leader has done so.
 
 use super::Applier;
 use super::in_progress::{Committed, InProgress, LongTxn, is_long};
@@ -10,14 +11,15 @@ use super::pipeline::{Entry, Pipeline};
 use super::written::units;
 use crate::disk::Durable;
 use crate::replica::context::Context;
-use crate::replica::role::RoleState;
+use crate::replica::request::Source;
+use crate::replica::role::{LearnerState, RoleState};
 use crate::replica::session;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
 use crate::replica::work::{Task, WorkMeter};
 use crate::tree::Changes;
 use crate::txn::{Record, Txn};
-use crate::types::Zxid;
+use crate::types::{SessionId, Zxid, mutant};
 
 impl Applier {
     /// Closes every connection and gives up all requests in flight, each of which is taken off the counts once.
@@ -33,6 +35,22 @@ impl Applier {
         self.disown_in_progress(cx);
         session::disconnect_all(cx, why);
         self.delivery.end(cx.shared, cx.wakeups);
+    }
+
+    /// Moves the requests in flight to the queues of their sessions, when a hold begins.
+    pub fn move_requests_to(&mut self, learner: &mut LearnerState) {
+        self.pipeline.move_requests_to(learner);
+    }
+
+    /// During a hold: discards the transactions after `last`. Their requests wait for a proposal again.
+    pub fn discard_after(&mut self, shared: &Shared, last: Zxid, learner: &mut LearnerState) {
+        while let Some(pending) = self.pipeline.pop_after(last) {
+            if matches!(pending.source, Source::Queued) && !mutant::on("truncated-write-stays-matched") {
+                learner.unmatch_proposal(SessionId(pending.record.header.client_id));
+            }
+        }
+        self.last = shared.store().tree.last_zxid();
+        self.committed = self.last;
     }
 
     /// Takes one step of applying the transactions up to `last`, without notifications or replies. Returns true when

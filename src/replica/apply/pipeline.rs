@@ -8,6 +8,7 @@ use crate::error::Code;
 use crate::limits::CHANGES_KEPT;
 use crate::replica::conn::Conn;
 use crate::replica::request::{Pending, Request, Source};
+use crate::replica::role::{LearnerState, Waiting};
 use crate::txn::TxnHeader;
 use crate::types::{Instant, SessionId, Zxid};
 use std::collections::VecDeque;
@@ -130,6 +131,48 @@ impl Pipeline {
             }
         }
         conns
+    }
+
+    /// Like [`Pipeline::disown`], but the requests move to the queues of their sessions. Only a former leader has any.
+    pub fn move_requests_to(&mut self, learner: &mut LearnerState) {
+        self.logged = 0;
+        for entry in std::mem::take(&mut self.entries) {
+            match entry {
+                Entry::Read(request) => learner.adopt_read(request),
+                Entry::Refused(request, code) => {
+                    learner.push(request.conn.session_id(), Waiting::Refused(request, code))
+                }
+                Entry::Txn(mut pending) => {
+                    match pending.take_source() {
+                        Source::Client(origin) => {
+                            learner.adopt_write(origin, pending.stages.received);
+                            pending.source = Source::Queued;
+                        }
+                        Source::Queued => pending.source = Source::Queued,
+                        Source::Confirms(request) => learner.adopt_read(*request),
+                        Source::Own | Source::Elsewhere | Source::Resumes(..) => {}
+                    }
+                    self.entries.push_back(Entry::Txn(pending));
+                }
+            }
+        }
+    }
+
+    /// The zxid of the last entry, if that is a transaction.
+    pub fn last_zxid(&self) -> Option<Zxid> {
+        match self.entries.back()? {
+            Entry::Txn(pending) => Some(pending.record.header.zxid),
+            _ => None,
+        }
+    }
+
+    /// Removes the last entry if it is a transaction after `last`.
+    pub fn pop_after(&mut self, last: Zxid) -> Option<Pending> {
+        self.last_zxid().filter(|zxid| *zxid > last)?;
+        let Entry::Txn(pending) = self.entries.pop_back()? else { return None };
+        self.transactions -= 1;
+        self.logged = self.logged.min(self.entries.len());
+        Some(pending)
     }
 
     pub fn len(&self) -> usize {

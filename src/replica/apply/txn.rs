@@ -9,6 +9,7 @@ use crate::proto::MultiCursor;
 use crate::replica::context::Context;
 use crate::replica::observe::Applied;
 use crate::replica::request::{Pending, Source};
+use crate::replica::session::connect;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
 use crate::replica::work::Budget;
@@ -125,6 +126,7 @@ impl Applier {
                 cx.wakeups.add(&origin.conn);
             }
             Source::Confirms(request) => self.read(cx, store, *request),
+            Source::Resumes(conn, session) => connect::take_over(cx, conn, session, header.zxid),
             Source::Own | Source::Elsewhere | Source::Queued => {}
         }
 

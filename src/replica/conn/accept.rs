@@ -3,7 +3,8 @@
 //! # Invariants
 //!
 //! * A read is answered here only if no earlier request of its connection is in flight and all notifications of the last
-//!   transaction are queued. Otherwise it goes to the core too, which keeps it in order.
+//!   transaction are queued. Otherwise it goes to the core too, which keeps it in order. While connections are held through an
+//!   election, no read and no ping is answered here.
 //! * A long answer is built by the core, and its connection is not read meanwhile. A client that pipelines such requests
 //!   gets the next answer when it has taken the previous one.
 //! * Auth packets are handled at once, as in ZooKeeper. Later requests have the new identity, and earlier ones do not.
@@ -97,7 +98,7 @@ fn request(
     let served = op.filter(|op| serves(*op));
     // A limit never refuses a ping or the close of a session.
     let over_limit = over_limit && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
-    let waits = conn.in_flight() > 0 && !mutant::on("read-overtakes-write");
+    let waits = (conn.in_flight() > 0 && !mutant::on("read-overtakes-write")) || shared.is_holding();
     let watches = match served {
         Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) if !over_limit => {
             set_watches::begin(shared, conn, op, r.rest(), waits)

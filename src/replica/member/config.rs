@@ -70,6 +70,8 @@ pub struct MemberConfig {
     pub empty_wait: Duration,
     /// Whether the highest committed zxid is recorded on disk, so that it is still known after a restart.
     pub record_commits: bool,
+    /// `electionHoldMs`: the longest time for which connections stay open without a leader.
+    pub hold: Duration,
     /// Entropy from the I/O layer, for random pauses.
     pub seed: u64,
 }
@@ -108,6 +110,7 @@ impl MemberConfig {
             self_repair: false,
             empty_wait: Duration::ZERO,
             record_commits: false,
+            hold: Duration::from_secs(5),
             seed,
         }
     }

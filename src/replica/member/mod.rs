@@ -27,7 +27,8 @@
 //!
 //! # Invariants
 //!
-//! * During an election the tree holds exactly the transactions that are durable in the log.
+//! * During an election the node holds exactly the transactions that are durable in the log: all in its tree, or the
+//!   uncommitted ones in its pipeline if it keeps its clients connected.
 //! * Votes and acknowledgements are built from [`Promises`](crate::zab::Promises), which change only when the disk
 //!   reports a completed sync.
 //! * A member whose storage has failed, or whose log has no room, neither votes nor acknowledges.

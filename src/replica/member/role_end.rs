@@ -59,6 +59,32 @@ pub(super) enum RoleEnd {
     CannotPropose(CannotPropose),
 }
 
+impl RoleEnd {
+    /// Whether the member expects to serve again soon, and from the same tree, so that its clients can stay connected.
+    pub fn allows_hold(&self) -> bool {
+        match self {
+            RoleEnd::Promoted(_)
+            | RoleEnd::Reconfigured
+            | RoleEnd::Unreachable(_)
+            | RoleEnd::WrongLeader { .. }
+            | RoleEnd::JoinFailed { .. }
+            | RoleEnd::LinkLost { .. }
+            | RoleEnd::LeftLeader(_)
+            | RoleEnd::SteppedDown(_)
+            | RoleEnd::CannotPropose(CannotPropose::EpochExhausted) => true,
+            RoleEnd::Started
+            | RoleEnd::Stopping
+            | RoleEnd::DiskFull
+            | RoleEnd::StorageFailed
+            | RoleEnd::DiskError(_)
+            | RoleEnd::Diverged(_)
+            | RoleEnd::BadProposal(_)
+            | RoleEnd::Refused(_)
+            | RoleEnd::CannotPropose(CannotPropose::Diverged) => false,
+        }
+    }
+}
+
 fn site_name(generation: Generation) -> &'static str {
     if generation.is_of_second_site() { "second" } else { "first" }
 }

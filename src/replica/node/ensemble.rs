@@ -8,7 +8,7 @@ use crate::replica::admit::Standing;
 use crate::replica::observe::Event;
 use crate::replica::propose::Deferred;
 use crate::replica::request::{Pending, Source};
-use crate::replica::role::{RoleState, ToLeader};
+use crate::replica::role::{LearnerLink, RoleState, ToLeader};
 use crate::replica::session::connect;
 use crate::txn::{self, TxnError};
 use crate::types::stages::StageTimes;
@@ -29,7 +29,9 @@ pub enum BadProposal {
 impl Node {
     /// A quorum has committed everything up to here.
     pub fn handle_committed(&mut self, upto: Zxid, now: Now) {
-        if matches!(self.role, RoleState::Leading(_) | RoleState::Learning(_)) {
+        if matches!(self.role, RoleState::Leading(_) | RoleState::Learning(_))
+            && !self.postpone_commit(upto, now)
+        {
             self.commit(upto, now);
         }
     }
@@ -55,17 +57,18 @@ impl Node {
     }
 
     /// Takes a request of a learner's client.
-    pub fn forwarded(&mut self, link: LinkId, request: Forwarded, auth: Vec<Id>, now: Now) {
-        self.parts(now).submit(Deferred::Forwarded { link, request, auth });
+    pub fn forwarded(&mut self, from: LearnerLink, request: Forwarded, auth: Vec<Id>, now: Now) {
+        self.parts(now).submit(Deferred::Forwarded { from, request, auth });
     }
 
     /// A learner's client wants to resume its session. [`Node::take_revalidations`] has the answer.
-    pub fn revalidate(&mut self, link: LinkId, touch: Touch, now: Now) {
-        self.parts(now).submit(Deferred::Revalidation { link, touch });
+    pub fn revalidate(&mut self, from: LearnerLink, touch: Touch, now: Now) {
+        self.parts(now).submit(Deferred::Revalidation { from, touch });
     }
 
-    /// The answers to [`Node::revalidate`] since the last call. They must be sent after everything that is proposed now.
-    pub fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation)>) {
+    /// The answers to [`Node::revalidate`] since the last call. Each must be sent directly after the commit of
+    /// the transaction that it names.
+    pub fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation, Zxid)>) {
         if let Some(leader) = self.role.leader_mut() {
             leader.take_revalidations(into);
         }
@@ -121,6 +124,9 @@ impl Node {
         }
         let source = if learner.match_proposal(&record.header) { Source::Queued } else { Source::Elsewhere };
         self.proposer.follow(zxid);
+        if let Some(hold) = &mut self.hold {
+            hold.count_received(proposal.bytes.len() + size_of::<Pending>());
+        }
         self.note(&Event::Proposed { age_ms: now.wall_ms.saturating_sub(record.header.time) });
         let stages = StageTimes { received: now.mono, admitted: now.mono, ..Default::default() };
         self.applier.push(Pending { record, unread, source, stages });
@@ -139,7 +145,8 @@ impl Node {
 
     /// The leader has answered whether a client may resume its session here.
     pub fn revalidated(&mut self, answer: Revalidation, now: Now) {
-        connect::revalidated(&mut self.parts(now).cx, answer);
+        let committed = self.applier.committed();
+        connect::revalidated(&mut self.parts(now).cx, answer, committed);
     }
 
     /// The sessions that were heard from since the last call, for the answer to the leader's ping.

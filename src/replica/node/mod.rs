@@ -8,6 +8,7 @@
 //!   [`Node::handle_timeout`] continues it.
 
 mod ensemble;
+mod hold;
 mod roles;
 mod scheduler;
 
@@ -36,6 +37,7 @@ use crate::proto::OpCode;
 use crate::session::{IdSource, Silence, Tracker};
 use crate::types::{Now, SessionId, Zxid};
 use crate::zab::Proposal;
+use hold::Hold;
 use std::sync::Arc;
 
 /// A standalone server or a member of an ensemble, as a state machine without I/O.
@@ -54,6 +56,8 @@ pub struct Node {
     proposers: Rotation<3>,
     /// How long each session had been silent when this node last stopped leading.
     silence: Option<Silence>,
+    /// Set between two roles while clients stay connected.
+    hold: Option<Hold>,
 }
 
 /// A node taken apart for one input, so that its parts can call each other.
@@ -62,6 +66,7 @@ struct Parts<'a> {
     admitter: &'a mut Admitter,
     applier: &'a mut Applier,
     expiry: &'a mut Expiry,
+    hold: Option<&'a mut Hold>,
 }
 
 impl std::fmt::Debug for Node {
@@ -80,7 +85,7 @@ impl Node {
     /// without a session are deleted, as ZooKeeper does at its start.
     pub fn new(config: ReplicaConfig, recovered: Recovered, now: Now, observer: Arc<dyn Observe>) -> Node {
         let (store, tracker) = prepare_standalone(&config, recovered, now);
-        Node::with_role(Shared::new(config, store, tracker, observer), RoleState::Standalone, now)
+        Node::with_role(Shared::new(config, store, tracker, observer, false), RoleState::Standalone, now)
     }
 
     /// A member of an ensemble, which serves no client until it has a role. The recovered state is left unchanged,
@@ -88,7 +93,7 @@ impl Node {
     pub fn member(config: ReplicaConfig, recovered: Recovered, now: Now, observer: Arc<dyn Observe>) -> Node {
         let store = Store { tree: recovered.tree, sessions: recovered.sessions };
         let tracker = Tracker::new(config.tick, now.mono);
-        Node::with_role(Shared::new(config, store, tracker, observer), RoleState::Looking, now)
+        Node::with_role(Shared::new(config, store, tracker, observer, true), RoleState::Looking, now)
     }
 
     fn with_role(shared: Shared, role: RoleState, now: Now) -> Node {
@@ -105,6 +110,7 @@ impl Node {
             storage: StorageState::Good,
             proposers: Rotation::new([Task::SessionExpiry, Task::NodeExpiry, Task::Admission]),
             silence: None,
+            hold: None,
             shared: Arc::new(shared),
         }
     }
@@ -121,7 +127,13 @@ impl Node {
             storage: self.storage,
             now,
         };
-        Parts { cx, admitter: &mut self.admitter, applier: &mut self.applier, expiry: &mut self.expiry }
+        Parts {
+            cx,
+            admitter: &mut self.admitter,
+            applier: &mut self.applier,
+            expiry: &mut self.expiry,
+            hold: self.hold.as_mut(),
+        }
     }
 
     /// The state that the connection threads share with the node.
@@ -185,7 +197,7 @@ impl Node {
 
     /// Whether the tree shows this committed transaction.
     pub fn has_applied(&self, zxid: Zxid) -> bool {
-        !self.is_behind() || self.shared.store().tree.last_zxid() >= zxid
+        (!self.is_behind() && !self.is_holding()) || self.shared.store().tree.last_zxid() >= zxid
     }
 
     /// The evidence, if the tree differs from the ensemble's. The node then serves no client. Its owner saves the
@@ -214,6 +226,7 @@ impl Node {
         self.admitter.inputs()
             + self.applier.pipeline().len()
             + self.role.waiting_requests()
+            + self.hold.as_ref().map_or(0, Hold::requests)
             + usize::from(self.applier.is_occupied())
     }
 }
@@ -243,22 +256,23 @@ impl Parts<'_> {
                 }
             }
             Deferred::Client(Input::CloseSession(id)) => self.end_session(id),
-            Deferred::Forwarded { link, request, auth } => {
-                admitter.forwarded(cx, applier, link, request, auth)
+            Deferred::Forwarded { from, request, auth } => {
+                admitter.forwarded(cx, applier, from, request, auth)
             }
-            Deferred::Revalidation { link, touch } => {
-                if let Some(leader) = cx.role.leader_mut()
-                    && leader.revalidate(&mut cx.shared.sessions.lock(), link, &touch, cx.now.mono)
-                {
-                    session::disconnect(cx, touch.session, "its session went on at another server");
-                }
+            Deferred::Revalidation { from, touch } => {
+                connect::revalidate(cx, admitter, applier, from, &touch)
             }
         }
     }
 
     #[inline]
     fn route_request(&mut self, request: Request) {
-        let Parts { cx, admitter, applier, .. } = self;
+        let Parts { cx, admitter, applier, hold, .. } = self;
+        if let Some(hold) = hold
+            && request.conn.phase() != Phase::Closed
+        {
+            return hold.keep(request);
+        }
         match cx.role {
             RoleState::Standalone => admitter.request(cx, applier, request),
             // The connection was closed with an earlier role, or because its session moved. The client may have sent newer

@@ -2,9 +2,9 @@
 //!
 //! # Invariants
 //!
-//! * Between two roles a node is looking: it serves no client, and [`Node::fast_forward`] takes its tree to exactly what
-//!   is durable in its log.
-//! * No connection and no local session outlives a role.
+//! * Between two roles a node serves no client. Either it is holding its connections ([`super::hold`]), or it is looking:
+//!   it has closed them, and [`Node::fast_forward`] takes its tree to exactly what is durable in its log.
+//! * A local session outlives a role only if its connection is held.
 
 use super::{Node, Parts, prepare_standalone};
 use crate::disk::Durable;
@@ -34,7 +34,10 @@ impl Node {
     /// this node already knew to be silent when it led the previous epoch ([`crate::session::Silence`]). Ephemerals
     /// without a session are deleted by transactions, so that every member agrees.
     pub fn lead(&mut self, epoch: u32, now: Now) {
-        self.begin_role(now);
+        let held = self.take_held(epoch);
+        if held.is_none() {
+            self.begin_role(now);
+        }
         let first = Zxid::new(epoch, 0);
         let silence = self.silence.take_if(|silence| silence.is_before(epoch));
         self.forget_silence();
@@ -46,47 +49,81 @@ impl Node {
         self.applier.digests_mut().exact(first);
         self.expiry.close_sessions(store.orphans().into_iter().map(SessionId));
         self.role = RoleState::Leading(Box::new(LeaderState::new(epoch)));
+        drop(store);
+        if let Some(held) = held {
+            self.resume(held, now);
+        }
     }
 
     /// Begins to take proposals and commits from a leader. Clients are served after [`Node::serve`].
     pub fn learn(&mut self, now: Now) {
+        if self.hold_deadline().is_some() {
+            return;
+        }
+        if self.is_holding() {
+            return self.abandon_hold("no connection is left", now);
+        }
         self.begin_role(now);
         self.role = RoleState::Learning(Box::new(LearnerState::new(now.mono)));
     }
 
-    /// The leader has declared this learner up to date.
-    pub fn serve(&mut self) {
+    /// The leader of `epoch` has declared this learner up to date.
+    pub fn serve(&mut self, epoch: u32, now: Now) {
+        let held = self.take_held(epoch);
         let Some(learner) = self.role.learner_mut() else { return };
         learner.serve();
         // Another leader may have heard from the silent sessions since.
         self.forget_silence();
         let committed = self.applier.committed();
         self.applier.digests_mut().exact(committed);
+        if let Some(held) = held {
+            self.resume(held, now);
+        }
     }
 
     /// Begins to serve reads without a leader, to clients that accept it (`ReadOnlyZooKeeperServer`).
     pub fn read_only(&mut self, now: Now) {
+        if self.is_holding() {
+            self.abandon_hold("this server only reads until it has a leader again", now);
+            self.finish(now);
+        }
         self.begin_role(now);
         self.role = RoleState::ReadOnly;
     }
 
     /// Ends the role and closes every connection. Unapplied transactions are kept for [`Node::fast_forward`].
     pub fn look(&mut self, now: Now) {
-        self.stop_serving("this server has lost its leader or its followers", now);
-        self.proposer.forget_appends();
-        let empty = Tracker::new(self.shared.config.tick, now.mono);
-        let sessions = std::mem::replace(&mut *self.shared.sessions.lock(), empty);
-        if let RoleState::Leading(leader) = std::mem::replace(&mut self.role, RoleState::Looking) {
-            self.silence = Some(leader.silence(sessions));
-        } else {
-            self.shared.discard(sessions.len(), sessions);
-        }
+        let why = "this server has lost its leader or its followers";
+        self.close_held(why, now);
+        self.hold = None;
+        self.stop_serving(why, now);
+        self.end_role(now);
         // The waiting inputs now find a node without a role, which refuses them.
         let mut parts = self.parts(now);
         parts.admitter.abandon_open(&mut parts.cx);
         parts.route_deferred(Budget::UNLIMITED);
+    }
+
+    /// Ends read-only mode. Connections that are being held stay open.
+    pub fn stop_reading(&mut self, now: Now) {
+        if !self.is_holding() {
+            self.look(now);
+        }
+    }
+
+    /// Stops proposing and expiring, and returns the state of the role.
+    pub(super) fn end_role(&mut self, now: Now) -> RoleState {
+        self.proposer.forget_appends();
         self.applier.stop_at(None);
         self.expiry = Expiry::new(&self.shared, now.mono);
+        let empty = Tracker::new(self.shared.config.tick, now.mono);
+        let sessions = std::mem::replace(&mut *self.shared.sessions.lock(), empty);
+        if let Some(leader) = self.role.leader() {
+            self.silence = Some(leader.silence(sessions));
+        } else {
+            self.shared.discard(sessions.len(), sessions);
+        }
+        std::mem::replace(&mut self.role, RoleState::Looking)
     }
 
     /// Between two roles, after the log has completed all its writes: applies the transactions up to `last` and discards
@@ -102,11 +139,17 @@ impl Node {
 
     /// Replaces the database with a snapshot from the leader, or with what is on disk after the log was truncated. A
     /// learner stays a learner, and serves no client until [`Node::serve`].
+    ///
+    /// A holding node keeps its own tree and its clients if the truncation has removed nothing that it has applied. A
+    /// hold must be abandoned before a snapshot is installed.
     pub fn replace(&mut self, recovered: Recovered, now: Now) {
-        if self.role.learner().is_some() {
+        if self.truncate_held(recovered.tree.last_zxid()) {
+            return self.shared.discard(recovered.tree.node_count(), recovered);
+        }
+        let was_learner = self.role.learner().is_some();
+        self.begin_role(now);
+        if was_learner {
             self.learn(now);
-        } else {
-            self.begin_role(now);
         }
         self.install(Store { tree: recovered.tree, sessions: recovered.sessions });
         self.applier.digests_mut().replaced();
@@ -132,7 +175,9 @@ impl Node {
     /// `initConfigInZKDatabase`, each member does this for itself, outside the log.
     pub fn install_config(&mut self, text: &str, version: Zxid) {
         let mut store = self.shared.store_mut();
-        if self.is_behind() && version > store.tree.last_zxid() && version <= self.applier.committed() {
+        let is_queued = (self.is_behind() && version <= self.applier.committed())
+            || (self.is_holding() && version <= self.proposer.last());
+        if is_queued && version > store.tree.last_zxid() {
             // The reconfiguration is committed, and its own transaction is about to write the znode.
             return;
         }
@@ -164,7 +209,7 @@ impl Node {
         self.applier.discard_unapplied(&self.shared, &mut self.meter);
     }
 
-    fn stop_serving(&mut self, why: &'static str, now: Now) {
+    pub(super) fn stop_serving(&mut self, why: &'static str, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         applier.stop_serving(&mut cx, why);
     }

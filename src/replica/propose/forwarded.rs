@@ -14,7 +14,7 @@ use crate::replica::admit::Admitted;
 use crate::replica::apply::Applier;
 use crate::replica::context::Context;
 use crate::replica::request::Source;
-use crate::replica::role::Owner;
+use crate::replica::role::{LearnerLink, Owner};
 use crate::txn::{Txn, kind};
 use crate::types::{Id, LinkId};
 
@@ -24,7 +24,7 @@ impl Admitter {
         &mut self,
         cx: &mut Context<'_>,
         applier: &mut Applier,
-        link: LinkId,
+        from: LearnerLink,
         request: Forwarded,
         identities: Vec<Id>,
     ) {
@@ -32,8 +32,8 @@ impl Admitter {
         let session = request.session;
         let xid = request.cxid;
         let op = match OpCode::from_number(request.op) {
-            Some(OpCode::Sync) => return self.forwarded_sync(cx, applier, link),
-            Some(OpCode::CreateSession) => return self.forwarded_session(cx, applier, link, &request),
+            Some(OpCode::Sync) => return self.forwarded_sync(cx, applier, from.link),
+            Some(OpCode::CreateSession) => return self.forwarded_session(cx, applier, from, &request),
             Some(OpCode::CloseSession) => {
                 return self.close_session(cx, applier, session, xid, Source::Elsewhere, None);
             }
@@ -42,7 +42,7 @@ impl Admitter {
         // A session that is unknown here may be a local session of that learner, which has no owner. But the learner may
         // also have forwarded the request before it learned that the session has ended.
         let is_known = cx.shared.sessions.lock().get(session).is_some();
-        let moved = is_known && !leader.claim(session, Owner::Link(link));
+        let moved = is_known && !leader.claim(session, Owner::Learner(from.server));
         let has_ended = !is_known && leader.has_ended(session);
         let sender = Sender::Learner { session, xid, identities };
         let admitted = self.admit(cx, sender.requester(moved), |admission| {
@@ -79,7 +79,7 @@ impl Admitter {
         &mut self,
         cx: &mut Context<'_>,
         applier: &mut Applier,
-        link: LinkId,
+        from: LearnerLink,
         request: &Forwarded,
     ) {
         let timeout = Reader::new(&request.record).i32().ok().filter(|timeout| *timeout > 0);
@@ -91,7 +91,7 @@ impl Admitter {
         if let Some(timeout) = timeout {
             cx.shared.sessions.lock().track(request.session, timeout.unsigned_abs(), cx.now.mono);
             if let Some(leader) = cx.role.leader_mut() {
-                leader.set_owner(request.session, Owner::Link(link));
+                leader.set_owner(request.session, Owner::Learner(from.server));
             }
         }
         if let Some(record) = record {

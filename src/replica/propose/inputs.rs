@@ -4,13 +4,14 @@ use crate::peer::{Forwarded, Touch};
 use crate::replica::admit::{OpenClose, OpenMulti};
 use crate::replica::input::Input;
 use crate::replica::request::{Request, Source};
-use crate::types::{Id, Instant, LinkId, SessionId};
+use crate::replica::role::LearnerLink;
+use crate::types::{Id, Instant, SessionId};
 
 /// An input that could make a transaction or move a session.
 pub enum Deferred {
     Client(Input),
-    Forwarded { link: LinkId, request: Forwarded, auth: Vec<Id> },
-    Revalidation { link: LinkId, touch: Touch },
+    Forwarded { from: LearnerLink, request: Forwarded, auth: Vec<Id> },
+    Revalidation { from: LearnerLink, touch: Touch },
 }
 
 /// A request between two steps of its admission.

@@ -4,8 +4,8 @@
 //!
 //! * No other transaction comes between the admission of a transaction and its hand-over to the log, so zxids are
 //!   logged in the order in which they were assigned.
-//! * A leader never uses the last zxid of its epoch's counter. It steps down instead, as `Leader.propose` does, and the
-//!   requests that needed a zxid get no reply.
+//! * A leader never uses the last zxid of its epoch's counter. It steps down instead, as `Leader.propose` does, and
+//!   admits nothing more. Its own clients' requests keep their order, and wait for the next leader.
 
 mod forwarded;
 mod inputs;
@@ -16,14 +16,14 @@ pub use inputs::Deferred;
 
 use super::admit::{Admission, Admitted, Room};
 use super::apply::{Applier, Entry};
-use super::audited_write::Asked;
+
 use super::context::Context;
-use super::input::StorageState;
+use super::input::{Input, StorageState};
 use super::observe::Event;
 use super::read::ask::is_closing;
 use super::request::{Origin, Pending, Request, Source};
 use super::role::Owner;
-use super::session::local;
+use super::session::{local, moves};
 use crate::auth::AclChecks;
 use crate::error::Code;
 use crate::proto::OpCode;
@@ -65,9 +65,10 @@ impl Admitter {
             }
             (Some(OpCode::CloseSession), None) if request.has_local_session() => Entry::Read(request),
             (Some(op @ OpCode::CloseSession), None) => {
-                let Request { conn, xid, received, .. } = request;
-                let id = conn.session_id();
-                let source = Source::Client(Origin::new(conn, xid, op));
+                let id = request.conn.session_id();
+                let xid = request.xid;
+                let received = request.received;
+                let source = Source::Client(Origin::of_write(cx.shared, op, request));
                 return self.close_session(cx, applier, id, xid, source, Some(received));
             }
             (Some(op), None) => return self.write(cx, applier, op, request),
@@ -103,13 +104,12 @@ impl Admitter {
         moved: bool,
     ) {
         match admitted {
-            None => cx.finish_flight(&request.conn),
+            None => self.deferred.push_front(Deferred::Client(Input::Request(request))),
             Some(Admitted::Open(multi)) => self.keep_multi_open(cx, multi, moved, Sender::Client(request)),
             Some(Admitted::Refused(code)) => applier.answer_in_order(cx, Entry::Refused(request, code)),
             Some(Admitted::Txn(txn)) => {
-                let Request { conn, xid, record, identities, received, .. } = request;
-                let asked = Asked::new(cx.shared, &conn, op, xid, &record, &identities);
-                let origin = Origin { asked, ..Origin::new(conn, xid, op) };
+                let received = request.received;
+                let origin = Origin::of_write(cx.shared, op, request);
                 propose(cx, applier, txn, Source::Client(origin), Some(received));
             }
         }
@@ -160,6 +160,19 @@ impl Admitter {
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: cx.now.wall_ms, kind: kind::ERROR };
         let record = Record { header, txn: Txn::Error { err: Code::Ok.number() }, digest: None };
         propose(cx, applier, record, source, None);
+    }
+
+    /// Proposes the record of a session's new connection: see [`moves`].
+    pub fn propose_move(
+        &mut self,
+        cx: &mut Context<'_>,
+        applier: &mut Applier,
+        session: SessionId,
+        source: Source,
+    ) {
+        if let Some(zxid) = self.next_zxid(cx) {
+            propose(cx, applier, moves::record(session, zxid, cx.now.wall_ms), source, None);
+        }
     }
 
     /// Runs `make` with an [`Admission`] for the next zxid. Returns `None` if the epoch has no zxid left.

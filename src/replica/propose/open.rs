@@ -7,7 +7,8 @@
 //! * Inputs are admitted in the order of their arrival. A ZooKeeper learner depends on this: it matches commits against
 //!   one queue of the requests that it forwarded, and hangs if one overtakes another.
 //! * Expiry may overtake waiting inputs, so a client that returns to its session counts as heard on arrival.
-//! * A request that is open when the role ends was never proposed and has no effect. Its client loses the connection.
+//! * A request that is open when the role ends was never proposed and has no effect. If connections are held, it is
+//!   submitted again to the next leader.
 
 use super::inputs::{Deferred, OpenRequest, PendingClose, Requester, Sender};
 use super::{Admitter, propose};
@@ -18,7 +19,8 @@ use crate::replica::apply::Applier;
 use crate::replica::context::Context;
 use crate::replica::input::Input;
 use crate::replica::observe::{Event, Work};
-use crate::replica::request::Source;
+use crate::replica::request::{Request, Source};
+use crate::replica::role::LeaderState;
 use crate::replica::session::connect::proven_session;
 use crate::types::{Instant, SessionId, mutant};
 
@@ -43,7 +45,7 @@ impl Admitter {
     /// Whether a new input can be handled without waiting for a turn.
     #[inline]
     pub fn may_admit_at_once(&self, cx: &Context<'_>) -> bool {
-        !self.has_work() && !must_clean_up(cx)
+        !self.has_work() && !must_wait(cx)
     }
 
     /// Queues an input until it can be admitted.
@@ -64,7 +66,7 @@ impl Admitter {
 
     /// Takes the input that has waited longest, if it can be admitted now.
     pub fn pop_deferred(&mut self, cx: &Context<'_>) -> Option<Deferred> {
-        if self.is_open() || must_clean_up(cx) {
+        if self.is_open() || must_wait(cx) {
             return None;
         }
         if mutant::on("close-overtaken")
@@ -97,6 +99,19 @@ impl Admitter {
             Some(OpenRequest::Close(close)) => cx.abandon(close.source),
             Some(OpenRequest::Multi { .. }) | None => {}
         }
+    }
+
+    /// Takes back the open request when a hold begins. A client's multi is returned. A client's close is queued as a
+    /// write without a proposal, because its session is marked as closing already.
+    pub fn suspend_open(&mut self, cx: &mut Context<'_>) -> Option<Request> {
+        match self.open.take()? {
+            OpenRequest::Multi { sender: Sender::Client(request), .. } => return Some(request),
+            OpenRequest::Close(PendingClose { source: Source::Client(origin), received, .. }) => {
+                cx.role.learner_mut()?.push_write(origin, received.unwrap_or(cx.now.mono));
+            }
+            OpenRequest::Multi { .. } | OpenRequest::Close(_) => {}
+        }
+        None
     }
 
     /// Closes a session with one transaction. `xid` is 0 unless its client asks for it. If the session has many
@@ -138,7 +153,8 @@ impl Admitter {
         cx.shared.note(&Event::Begins(Work::CloseSession));
         let step = self.admit(cx, requester, |admission| admission.close_session(&mut pending.close));
         cx.shared.note(&Event::Ends(Work::CloseSession));
-        let Some(step) = step else { return cx.abandon(pending.source) };
+        // Without a zxid the close stays open until the leader has stepped down.
+        let Some(step) = step else { return self.keep_open(OpenRequest::Close(pending)) };
         cx.meter.charge(step.cost);
         match step.record {
             Some(record) => propose(cx, applier, record, pending.source, pending.received),
@@ -183,6 +199,12 @@ impl Admitter {
         assert!(self.open.is_none(), "two requests hold the next zxid");
         self.open = Some(request);
     }
+}
+
+/// Whether inputs must wait although no request is open.
+#[inline]
+fn must_wait(cx: &Context<'_>) -> bool {
+    must_clean_up(cx) || cx.role.leader().is_some_and(LeaderState::is_exhausted)
 }
 
 /// Whether inputs must wait for the removal of applied changes: see [`APPLIED_CHANGES_FACTOR`].

@@ -9,7 +9,7 @@ use crate::error::Code;
 use crate::jute::Writer;
 use crate::peer::Forwarded;
 use crate::proto::{MultiCursor, OpCode, Request as Decoded};
-use crate::replica::audited_write::Asked;
+
 use crate::replica::input::StorageState;
 use crate::replica::read::ask::is_closing;
 use crate::replica::request::{Origin, Request};
@@ -65,10 +65,29 @@ impl LearnerState {
         if op == OpCode::Sync {
             return self.push_sync(session, request);
         }
-        let Request { conn, record, identities, received, .. } = request;
-        let asked = Asked::new(shared, &conn, op, xid, &record, &identities);
-        let origin = Some(Origin { conn, xid, op, asked, create2_parts });
-        self.push(session, Waiting::Write { op, xid, origin, received });
+        let received = request.received;
+        self.push_write(Origin { create2_parts, ..Origin::of_write(shared, op, request) }, received);
+    }
+
+    /// Queues a request that this node had taken as the leader, and that needed no transaction of its own.
+    pub fn adopt_read(&mut self, request: Request) {
+        let session = request.conn.session_id();
+        if request.op == Some(OpCode::Sync) {
+            self.push(session, Waiting::Sync { number: 0, request, done: false });
+        } else {
+            self.push(session, Waiting::Read(request));
+        }
+    }
+
+    /// Queues a write that this node had proposed as the leader.
+    pub fn adopt_write(&mut self, mut origin: Origin, received: Instant) {
+        // If the transaction does not reach the local log, it may come back from the next leader in its logged form.
+        if let Some((record, _)) = origin.request.as_ref().filter(|_| origin.op == OpCode::Multi) {
+            decodes(origin.op, record, &mut origin.create2_parts);
+        }
+        let session = origin.conn.session_id();
+        self.push_write(origin, received);
+        self.match_all(session);
     }
 
     /// Makes a local session global if the request needs that. From then on the leader tracks its timeout.

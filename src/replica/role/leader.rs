@@ -16,8 +16,16 @@ use std::collections::{HashMap, HashSet, VecDeque};
 pub enum Owner {
     /// At the leader itself.
     Here,
-    /// At the learner of this link.
-    Link(LinkId),
+    /// At this learner, or at an observer that it relays for. The learner remains the owner if it reconnects.
+    Learner(ServerId),
+}
+
+/// The learner from which a leader has received a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LearnerLink {
+    pub server: ServerId,
+    /// The connection on which the answer has to be sent.
+    pub link: LinkId,
 }
 
 #[derive(Debug, Default)]
@@ -32,8 +40,9 @@ pub struct LeaderState {
     reported: HashMap<ServerId, Instant>,
     /// Links with a sync to answer, in order, each with the last transaction that was admitted before the sync.
     syncs: Vec<(LinkId, Zxid)>,
-    /// Answers to learners whose clients want to resume their sessions, in order.
-    revalidations: Vec<(LinkId, Revalidation)>,
+    /// Answers to learners whose clients want to resume their sessions, in order, each with the last transaction that
+    /// was admitted before it.
+    revalidations: Vec<(LinkId, Revalidation, Zxid)>,
     /// Whether a request needed a zxid and the epoch had none left.
     is_exhausted: bool,
     /// The membership that reconfigurations are checked against, once it is known.
@@ -102,18 +111,30 @@ impl LeaderState {
         }
     }
 
-    /// Answers a learner whose client wants to resume a session (`Leader.revalidateSession`). Returns true if the
-    /// session is alive; the learner then owns it.
-    pub fn revalidate(&mut self, sessions: &mut Tracker, link: LinkId, touch: &Touch, now: Instant) -> bool {
+    /// A learner's client wants to resume a session (`Leader.revalidateSession`). Returns true if the session is alive;
+    /// the learner then owns it.
+    pub fn revalidate(
+        &mut self,
+        sessions: &mut Tracker,
+        server: ServerId,
+        touch: &Touch,
+        now: Instant,
+    ) -> bool {
         let valid = renew(sessions, touch, now);
-        self.revalidations.push((link, Revalidation { session: touch.session, valid }));
         if valid {
-            self.set_owner(touch.session, Owner::Link(link));
+            self.set_owner(touch.session, Owner::Learner(server));
         }
         valid
     }
 
-    pub fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation)>) {
+    /// Queues the answer to a revalidation, to be sent directly after the commit of `after`.
+    pub fn queue_revalidation(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
+        if !self.is_exhausted {
+            self.revalidations.push((link, answer, after));
+        }
+    }
+
+    pub fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation, Zxid)>) {
         into.append(&mut self.revalidations);
     }
 

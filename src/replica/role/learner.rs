@@ -45,11 +45,40 @@ pub enum Waiting {
     Refused(Request, Code),
 }
 
+impl Waiting {
+    /// The connection that sent this entry, if it is a write.
+    pub fn writer(&self) -> Option<&Arc<Conn>> {
+        match self {
+            Waiting::Write { origin, .. } => origin.as_ref().map(|origin| &origin.conn),
+            _ => None,
+        }
+    }
+
+    /// The request as it arrived. The creation of a session is never submitted again; the error is the connection that
+    /// waits for it, if any.
+    pub fn into_request(self) -> Result<Request, Option<Arc<Conn>>> {
+        match self {
+            Waiting::Write { origin, received, .. } => {
+                origin.ok_or(None)?.into_request(received).map_err(Some)
+            }
+            Waiting::Sync { request, .. } | Waiting::Read(request) => Ok(request),
+            Waiting::Refused(request, code) => Ok(Request { refusal: Some(code), ..request }),
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 struct Queue {
     entries: VecDeque<Waiting>,
     /// The number of entries at the front among which every write has its proposal.
     matched: usize,
+}
+
+impl Queue {
+    /// The position of the last write that has its proposal.
+    fn last_proposed(&self) -> Option<usize> {
+        self.entries.range(..self.matched).rposition(|entry| matches!(entry, Waiting::Write { .. }))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -101,7 +130,9 @@ impl LearnerState {
     }
 
     pub fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
-        into.append(&mut self.to_leader);
+        if self.is_serving {
+            into.append(&mut self.to_leader);
+        }
     }
 
     pub(super) fn send(&mut self, request: Forwarded, identities: Identities) {
@@ -121,6 +152,12 @@ impl LearnerState {
             .or_insert_with(|| Queue { entries: spare.pop().unwrap_or_default(), matched: 0 });
         queue.entries.push_back(entry);
         self.waiting += 1;
+    }
+
+    /// Queues a client's write until its transaction is applied.
+    pub fn push_write(&mut self, origin: Origin, received: Instant) {
+        let session = origin.conn.session_id();
+        self.push(session, Waiting::Write { op: origin.op, xid: origin.xid, origin: Some(origin), received });
     }
 
     /// Queues a sync and remembers its position among the syncs of all sessions.
@@ -143,6 +180,20 @@ impl LearnerState {
             queue.matched += 1;
         }
         false
+    }
+
+    /// Notes that all writes of the session have their proposals.
+    pub(super) fn match_all(&mut self, session: SessionId) {
+        if let Some(queue) = self.queues.get_mut(&session) {
+            queue.matched = queue.entries.len();
+        }
+    }
+
+    /// Undoes the last match of a session, because that proposal has been removed from the history.
+    pub fn unmatch_proposal(&mut self, session: SessionId) {
+        if let Some(queue) = self.queues.get_mut(&session) {
+            queue.matched = queue.last_proposed().unwrap_or(0);
+        }
     }
 
     /// Takes the first entry of a session, whether it is ready or not.
@@ -255,15 +306,35 @@ impl LearnerState {
         heard
     }
 
-    /// Stops serving and empties all queues. Returns the connection of each request, ordered by session so that equal
-    /// inputs give equal outputs.
-    pub fn stop(&mut self) -> Vec<Arc<Conn>> {
+    /// Stops serving, and forgets the syncs and revalidations that the lost leader was to answer. The queues stay.
+    pub fn suspend(&mut self) {
         self.is_serving = false;
         self.syncs.clear();
-        self.postponed.clear();
         self.answered_syncs.clear();
         self.renewals.clear();
         self.to_leader.clear();
+    }
+
+    /// Removes the entries of each session that follow its last proposed write. They are ordered by session, so that equal
+    /// inputs give equal outputs.
+    pub fn take_unproposed(&mut self) -> Vec<Waiting> {
+        let mut queues: Vec<_> = self.queues.iter_mut().collect();
+        queues.sort_unstable_by_key(|(session, _)| **session);
+        let mut taken = Vec::new();
+        for (_, queue) in queues {
+            queue.matched = queue.last_proposed().map_or(0, |position| position + 1);
+            taken.extend(queue.entries.drain(queue.matched..));
+        }
+        self.queues.retain(|_, queue| !queue.entries.is_empty());
+        self.waiting -= taken.len();
+        taken
+    }
+
+    /// Stops serving and empties all queues. Returns the connection of each request, ordered by session so that equal
+    /// inputs give equal outputs.
+    pub fn stop(&mut self) -> Vec<Arc<Conn>> {
+        self.suspend();
+        self.postponed.clear();
         self.waiting = 0;
         let mut queues: Vec<_> = std::mem::take(&mut self.queues).into_iter().collect();
         queues.sort_unstable_by_key(|(session, _)| *session);

@@ -4,7 +4,7 @@ mod forward;
 mod leader;
 mod learner;
 
-pub use leader::{LeaderState, Owner};
+pub use leader::{LeaderState, LearnerLink, Owner};
 pub use learner::{LearnerState, ToLeader, Waiting};
 
 use crate::types::ServerRole;
@@ -17,7 +17,7 @@ pub enum RoleState {
     Looking,
     /// There is no leader, and clients that accept read-only mode are served.
     ReadOnly,
-    /// A follower or an observer.
+    /// A follower or an observer. A node that holds its connections between two roles has this state too.
     Learning(Box<LearnerState>),
     Leading(Box<LeaderState>),
 }

@@ -6,9 +6,11 @@
 //! * A client learns of its new session only after the session's transaction is applied.
 //! * A session is handed over only to a client that knows its password. The connection that holds it is not touched
 //!   before that is proven.
+//! * In an ensemble, a client resumes a global session only after the [record](super::moves) of that is committed.
 
+use super::disconnect;
 use crate::error::Code;
-use crate::peer::Revalidation;
+use crate::peer::{Revalidation, Touch};
 use crate::proto::{ConnectRequest, ConnectResponse, OpCode, error_reply};
 use crate::replica::apply::Applier;
 use crate::replica::conn::{Conn, Phase};
@@ -16,10 +18,12 @@ use crate::replica::context::Context;
 use crate::replica::observe::{Event, SessionEvent};
 use crate::replica::propose::Admitter;
 use crate::replica::request::{Origin, Source};
-use crate::replica::role::{Owner, RoleState};
+use crate::replica::role::{LearnerLink, Owner, RoleState};
 use crate::session::{Session, password};
-use crate::types::{SessionId, mutant};
+use crate::types::{SessionId, Zxid, mutant};
 use std::sync::Arc;
+
+const TAKEN_OVER: &str = "its session was taken over by another connection";
 
 pub fn connect(
     cx: &mut Context<'_>,
@@ -39,7 +43,7 @@ pub fn connect(
     if request.session_id == 0 {
         open(cx, admitter, applier, conn, timeout);
     } else {
-        resume(cx, conn, request, timeout.max(0).unsigned_abs());
+        resume(cx, admitter, applier, conn, request, timeout.max(0).unsigned_abs());
     }
 }
 
@@ -75,7 +79,7 @@ fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, co
     if shared.config.local_sessions {
         let session = shared.sessions.lock().track_local(id, timeout_ms, now);
         shared.note(&Event::Session { id, what: SessionEvent::Opened, conn: Some(&conn) });
-        return attach(cx, conn, session);
+        return attach(cx, conn, session, applier.committed());
     }
     if cx.role.is_read_only() {
         // A global session needs a transaction. ZooKeeper refuses it with an ordinary reply, not a connect response.
@@ -85,7 +89,7 @@ fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, co
         return cx.wakeups.add(&conn);
     }
     let origin = Origin::new(conn.clone(), 0, OpCode::CreateSession);
-    cx.sessions.set_holder(id, conn.clone());
+    cx.sessions.set_holder(id, conn.clone(), applier.committed());
     if let Some(learner) = cx.role.learner_mut() {
         conn.set_session(Session::held(id, timeout_ms, now));
         shared.begin_flight(&conn, 0);
@@ -109,7 +113,14 @@ fn unused_id(cx: &mut Context<'_>) -> SessionId {
     }
 }
 
-fn resume(cx: &mut Context<'_>, conn: Arc<Conn>, request: &ConnectRequest, timeout_ms: u32) {
+fn resume(
+    cx: &mut Context<'_>,
+    admitter: &mut Admitter,
+    applier: &mut Applier,
+    conn: Arc<Conn>,
+    request: &ConnectRequest,
+    timeout_ms: u32,
+) {
     let Some(id) = proven_session(request) else {
         return refuse(cx, &conn, SessionId(request.session_id));
     };
@@ -117,8 +128,12 @@ fn resume(cx: &mut Context<'_>, conn: Arc<Conn>, request: &ConnectRequest, timeo
     if let Some(session) = tracked {
         if let Some(leader) = cx.role.leader_mut() {
             leader.set_owner(id, Owner::Here);
+            if !session.is_local() {
+                disconnect(cx, id, TAKEN_OVER);
+                return admitter.propose_move(cx, applier, id, Source::Resumes(conn, session));
+            }
         }
-        take_over(cx, conn, session);
+        take_over(cx, conn, session, applier.committed());
     } else if let Some(learner) = cx.role.learner_mut() {
         // A learner tracks only its local sessions. Only the leader knows whether a global one is alive.
         learner.revalidate(id, timeout_ms, conn);
@@ -127,38 +142,60 @@ fn resume(cx: &mut Context<'_>, conn: Arc<Conn>, request: &ConnectRequest, timeo
     }
 }
 
-/// On a learner: completes the connect request that waited for this answer of the leader.
-pub fn revalidated(cx: &mut Context<'_>, answer: Revalidation) {
+/// On a leader: decides whether a learner's client may resume its session.
+pub fn revalidate(
+    cx: &mut Context<'_>,
+    admitter: &mut Admitter,
+    applier: &mut Applier,
+    from: LearnerLink,
+    touch: &Touch,
+) {
+    let Some(leader) = cx.role.leader_mut() else { return };
+    let session = touch.session;
+    let valid = leader.revalidate(&mut cx.shared.sessions.lock(), from.server, touch, cx.now.mono);
+    if valid {
+        disconnect(cx, session, "its session continued at another server");
+        admitter.propose_move(cx, applier, session, Source::Elsewhere);
+    }
+    if let Some(leader) = cx.role.leader_mut() {
+        leader.queue_revalidation(from.link, Revalidation { session, valid }, cx.proposer.last());
+    }
+}
+
+/// On a learner: completes the connect request that waited for this answer of the leader. The answer directly follows
+/// the commit of `committed`.
+pub fn revalidated(cx: &mut Context<'_>, answer: Revalidation, committed: Zxid) {
     let id = answer.session;
     let Some((conn, timeout_ms)) = cx.role.learner_mut().and_then(|learner| learner.pop_renewal(id)) else {
         return;
     };
     if answer.valid {
-        take_over(cx, conn, Session::held(id, timeout_ms, cx.now.mono));
+        take_over(cx, conn, Session::held(id, timeout_ms, cx.now.mono), committed);
     } else {
         refuse(cx, &conn, id);
     }
 }
 
-/// Moves a session to a new connection, and closes the one that held it on this server.
-fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>) {
+/// Moves a session to a new connection, and closes the one that held it on this server. Only a move that is
+/// recorded after `since` takes the session away again.
+pub fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
     if conn.phase() == Phase::Closed {
         return;
     }
     let id = session.id;
     if let Some(previous) = cx.sessions.holder(id).filter(|holder| holder.id != conn.id).cloned() {
-        cx.drop_conn(&previous, "its session was taken over by another connection");
+        cx.drop_conn(&previous, TAKEN_OVER);
     }
     cx.shared.note(&Event::Session { id, what: SessionEvent::Renewed, conn: Some(&conn) });
-    attach(cx, conn, session);
+    attach(cx, conn, session, since);
 }
 
-fn attach(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>) {
+fn attach(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
     let id = session.id;
     conn.set_session(session);
     send_response(&conn, id, cx.role.is_read_only());
     cx.wakeups.add(&conn);
-    cx.sessions.set_holder(id, conn);
+    cx.sessions.set_holder(id, conn, since);
 }
 
 /// Reports the session as expired, whether it is unknown or the password is wrong.

@@ -4,6 +4,7 @@
 pub mod connect;
 mod expiry;
 pub mod local;
+pub mod moves;
 pub mod table;
 
 pub use expiry::Expiry;
@@ -39,6 +40,18 @@ pub fn disconnect(cx: &mut Context<'_>, id: SessionId, why: &'static str) {
     if let Some(conn) = cx.sessions.take_holder(id) {
         cx.drop_conn(&conn, why);
     }
+}
+
+/// Closes the connections that still wait for their session, when a hold begins. Their clients try the next server.
+pub fn disconnect_unestablished(cx: &mut Context<'_>, why: &'static str) {
+    let mut conns = cx.shared.connections();
+    conns.retain(|conn| conn.phase() == Phase::Connecting);
+    // Equal inputs must give equal outputs.
+    conns.sort_unstable_by_key(|conn| conn.id);
+    for conn in conns {
+        cx.drop_conn(&conn, why);
+    }
+    cx.sessions.forget_own_closes();
 }
 
 /// Closes every connection and forgets all watches.
@@ -97,6 +110,13 @@ pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &Pending)
             if let Some(conn) = cx.sessions.take_holder(id).filter(|conn| Some(conn.id) != requester) {
                 cx.drop_conn(&conn, "its session ended");
             }
+        }
+        Txn::Error { .. }
+            if moves::is_move(&pending.record)
+                && cx.sessions.is_held_since_before(id, pending.record.header.zxid)
+                && !mutant::on("move-ignored") =>
+        {
+            disconnect(cx, id, "its session continued on another connection");
         }
         _ => {}
     }

@@ -4,14 +4,15 @@ use crate::limits::{CLOSES_UNDER_WAY, WATCHES_SWEPT_AT_ONCE};
 use crate::replica::conn::Conn;
 use crate::replica::shared::Shared;
 use crate::session::IdSource;
-use crate::types::{SessionId, mutant};
+use crate::types::{SessionId, Zxid, mutant};
 use std::collections::HashMap;
 use std::sync::Arc;
 
 pub struct Sessions {
     ids: IdSource,
-    /// The connection that holds each session on this server.
-    holders: HashMap<SessionId, Arc<Conn>>,
+    /// The connection that holds each session on this server, and the last transaction that was committed when it took
+    /// the session over.
+    holders: HashMap<SessionId, (Arc<Conn>, Zxid)>,
     /// Closes that the server itself has proposed and not yet applied.
     own_closes: usize,
     /// Whether closed connections may have left watches in the table.
@@ -35,20 +36,29 @@ impl Sessions {
     }
 
     pub(super) fn holder(&self, id: SessionId) -> Option<&Arc<Conn>> {
-        self.holders.get(&id)
+        self.holders.get(&id).map(|(conn, _)| conn)
     }
 
-    pub(super) fn set_holder(&mut self, id: SessionId, conn: Arc<Conn>) {
-        self.holders.insert(id, conn);
+    /// Whether a connection holds the session, and took it over before this transaction was committed.
+    pub(super) fn is_held_since_before(&self, id: SessionId, zxid: Zxid) -> bool {
+        self.holders.get(&id).is_some_and(|(_, since)| *since < zxid)
+    }
+
+    pub(super) fn set_holder(&mut self, id: SessionId, conn: Arc<Conn>, since: Zxid) {
+        self.holders.insert(id, (conn, since));
     }
 
     pub(super) fn take_holder(&mut self, id: SessionId) -> Option<Arc<Conn>> {
-        self.holders.remove(&id)
+        self.holders.remove(&id).map(|(conn, _)| conn)
     }
 
     /// The connections that hold a session.
     pub fn conns(&self) -> impl Iterator<Item = &Arc<Conn>> {
-        self.holders.values()
+        self.holders.values().map(|(conn, _)| conn)
+    }
+
+    pub(super) fn forget_own_closes(&mut self) {
+        self.own_closes = 0;
     }
 
     pub fn own_close_proposed(&mut self) {

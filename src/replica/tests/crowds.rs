@@ -5,7 +5,7 @@ use super::*;
 use crate::limits::{CLOSES_UNDER_WAY, REAPED_AT_ONCE, REAPED_UNDER_WAY, STEP_WORK};
 use crate::peer::Touch;
 use crate::session::EXPIRED;
-use crate::types::{LinkId, SessionId};
+use crate::types::SessionId;
 
 /// Creates below `/` in one multi: more than a step.
 fn much() -> Request<'static> {
@@ -149,7 +149,7 @@ fn the_next_leader_renews_no_marked_session_and_ends_it() {
     let sessions = HashMap::from([(5, EXPIRED), (6, 4000)]);
     w.node.replace(Recovered { tree: Tree::new(w.shared.config().tree), sessions }, w.now);
     w.node.lead(3, w.now);
-    let lives = [5, 6].map(|id| w.revalidate(LinkId(2), Touch { session: SessionId(id), timeout: 4000 }));
+    let lives = [5, 6].map(|id| w.revalidate(learner(2), Touch { session: SessionId(id), timeout: 4000 }));
     assert_eq!((lives, ticks_to_the_end(&mut w)), ([false, true], 1));
 }
 

@@ -21,8 +21,8 @@ pub(super) struct Ensemble {
     down: Vec<VecDeque<Down>>,
     /// Proposed and not committed.
     open: VecDeque<Zxid>,
-    /// Syncs that wait for a commit.
-    syncs: Vec<(Zxid, LinkId)>,
+    /// Answers to syncs and revalidations that wait for a commit.
+    syncs: Vec<(Zxid, LinkId, Down)>,
     pub history: Vec<Proposal>,
 }
 
@@ -40,7 +40,7 @@ impl Ensemble {
         ensemble.members[0].node.lead(1, now);
         for member in &mut ensemble.members[1..] {
             member.node.learn(now);
-            member.node.serve();
+            member.node.serve(1, now);
         }
         ensemble
     }
@@ -63,16 +63,18 @@ impl Ensemble {
             self.down[1..].iter_mut().for_each(|link| link.push_back(Down::Propose(proposal.clone())));
         }
         self.members[0].node.take_syncs(&mut syncs);
-        for (link, after) in syncs {
-            if self.open.contains(&after) {
-                self.syncs.push((after, link));
-            } else {
-                self.down[link.0 as usize].push_back(Down::Sync);
-            }
-        }
+
         let mut words = Vec::new();
         self.members[0].node.take_revalidations(&mut words);
-        words.into_iter().for_each(|(link, word)| self.down[link.0 as usize].push_back(Down::Word(word)));
+        let syncs = syncs.into_iter().map(|(link, after)| (after, link, Down::Sync));
+        let words = words.into_iter().map(|(link, word, after)| (after, link, Down::Word(word)));
+        for (after, link, answer) in syncs.chain(words) {
+            if self.open.contains(&after) {
+                self.syncs.push((after, link, answer));
+            } else {
+                self.down[link.0 as usize].push_back(answer);
+            }
+        }
         for (member, up) in self.members.iter_mut().zip(&mut self.up).skip(1) {
             let mut out = Vec::new();
             member.node.take_to_leader(&mut out);
@@ -82,7 +84,7 @@ impl Ensemble {
 
     /// The leader takes one packet of a learner; false when there is none.
     pub fn up(&mut self, i: usize) -> bool {
-        let link = LinkId(i as u64);
+        let link = learner(i as u64);
         let Some(packet) = self.up[i].pop_front() else { return false };
         let now = self.members[0].now;
         let leader = &mut self.members[0].node;
@@ -118,10 +120,10 @@ impl Ensemble {
         self.members[0].node.handle_committed(zxid, now);
         self.down[1..].iter_mut().for_each(|link| link.push_back(Down::Commit(zxid)));
         let (answered, waiting) =
-            std::mem::take(&mut self.syncs).into_iter().partition(|(at, _)| *at <= zxid);
+            std::mem::take(&mut self.syncs).into_iter().partition(|(at, ..)| *at <= zxid);
         self.syncs = waiting;
-        for (_, link) in answered {
-            self.down[link.0 as usize].push_back(Down::Sync);
+        for (_, link, answer) in answered {
+            self.down[link.0 as usize].push_back(answer);
         }
         self.collect();
         true

@@ -132,7 +132,7 @@ fn transaction(session: SessionId, cxid: i32, zxid: Zxid) -> Proposal {
 fn a_session_that_the_leader_will_not_have_is_refused() {
     let mut w = World::member(2, |_| {});
     w.node.learn(w.now);
-    w.node.serve();
+    w.node.serve(1, w.now);
     let conn = w.ask_session(0, vec![], false);
     let zxid = Zxid::new(1, 1);
     let header = TxnHeader { client_id: conn.session_id().0, cxid: 0, zxid, time: 1, kind: kind::ERROR };

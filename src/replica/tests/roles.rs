@@ -5,11 +5,11 @@ use super::*;
 use crate::peer::{Forwarded, Touch};
 use crate::session::password;
 use crate::txn::{Record, Txn, TxnDigest, TxnHeader, decode, kind};
-use crate::types::{LinkId, SessionId};
+use crate::types::SessionId;
 use crate::zab::Proposal;
 use bytes::Bytes;
 
-const LINK: LinkId = LinkId(9);
+const LINK: LearnerLink = learner(9);
 
 fn forwarded(session: i64, op: i32, record: &[u8]) -> Forwarded {
     Forwarded { session: SessionId(session), cxid: 3, op, record: Bytes::copy_from_slice(record) }
@@ -112,7 +112,7 @@ fn a_forwarded_request_always_ends_in_a_transaction_of_its_own() {
         w.node.forwarded(LINK, forwarded(*session, *op, record), vec![], w.now);
     }
     w.node.forwarded(LINK, forwarded(77, OpCode::Create.number(), &record), vec![], w.now);
-    w.node.forwarded(LinkId(8), forwarded(77, OpCode::Create.number(), &record), vec![], w.now);
+    w.node.forwarded(learner(8), forwarded(77, OpCode::Create.number(), &record), vec![], w.now);
     let records = made(&mut w);
     assert_eq!(records.len(), bad.len() + 3);
     for (i, record) in records.iter().enumerate() {
@@ -192,7 +192,7 @@ fn what_was_asked_in_an_earlier_role_is_not_asked_again() {
             0 => w.node.lead(2, w.now),
             _ => {
                 w.node.learn(w.now);
-                w.node.serve();
+                w.node.serve(1, w.now);
             }
         }
         w.node.handle(input, w.now);
@@ -230,7 +230,7 @@ fn nobody_is_served_before_the_leader_says_so() {
     w.node.learn(w.now);
     let early = w.ask_session(0, vec![], false);
     assert_eq!(early.phase(), Phase::Closed);
-    w.node.serve();
+    w.node.serve(1, w.now);
     let late = w.ask_session(0, vec![], false);
     assert_eq!(late.phase(), Phase::Connecting);
 }
@@ -338,7 +338,7 @@ fn a_replica_that_differs_serves_nobody_until_its_state_is_replaced() {
     w.node.learn(w.now);
     let tree = Tree::new(w.shared.config().tree);
     w.node.replace(Recovered { tree, sessions: HashMap::new() }, w.now);
-    w.node.serve();
+    w.node.serve(1, w.now);
     assert!(w.node.divergence().is_none());
     assert_eq!(w.ask_session(0, vec![], false).phase(), Phase::Connecting);
     // The same difference again, from the start: reported, and served as ZooKeeper does.
@@ -380,7 +380,7 @@ fn a_state_streamed_under_traffic_is_not_judged_before_all_of_it_is_there() {
         w.node.proposed(&lies, w.now).unwrap();
         w.node.handle_committed(lies.zxid, w.now);
         assert_eq!(w.node.divergence().is_some(), judged);
-        w.node.serve();
+        w.node.serve(1, w.now);
     }
 }
 
@@ -394,6 +394,6 @@ fn a_leader_keeps_the_time_that_its_learners_tell() {
         assert_eq!(s.get(SessionId(77)).unwrap().timeout_ms, 9000);
         assert_eq!(s.len(), 1);
     });
-    assert!(w.revalidate(LinkId(8), touch));
+    assert!(w.revalidate(learner(8), touch));
     assert!(!w.revalidate(LINK, Touch { session: SessionId(1), timeout: 5 }));
 }

@@ -5,7 +5,7 @@
 //!
 //! * Before the core serves, and after it stopped, connect requests are turned away and
 //!   four-letter words say so; nothing waits for the core to appear.
-//! * What is not served any more, or not now, ends its connections.
+//! * When service ends, connections are closed, except for those that a member holds through an election.
 
 mod service;
 mod turns;
@@ -27,7 +27,7 @@ use crate::limits::{CLOSED_APART_MS, WITHOUT_LOGIN_SWEEP_MS};
 use crate::metrics::Metrics;
 use crate::net::{BlueThrottle, Kill, LargeBudget, Registry, TaskWaker};
 use crate::os::clock;
-use crate::replica::{Conn, Shared, Wake, is_proven, note_refusal};
+use crate::replica::{Conn, Phase, Shared, Wake, is_proven, note_refusal};
 use crate::server::auth::logins::{Logins, Mechanisms};
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::ensemble::EnsembleStatus;
@@ -251,6 +251,14 @@ impl Front {
         self.present().filter(|_| may && self.has_role())
     }
 
+    /// What takes the frames of a connection. One with a session is read in every role and between roles, because the
+    /// node either holds it through the election or has closed it.
+    #[inline]
+    fn serving_for(&self, conn: &Conn) -> Option<&Serving> {
+        let is_available = !self.is_suspended() && !self.restoring.load(Ordering::Acquire);
+        self.present().filter(|_| is_available && (self.has_role() || conn.phase() == Phase::Established))
+    }
+
     /// Does the role of this server let it serve clients?
     #[inline]
     pub fn has_role(&self) -> bool {
@@ -336,7 +344,7 @@ impl Front {
             tokio::time::sleep(Duration::from_millis(pause)).await;
             let due = unauthenticated.overdue(clock::mono());
             pause = if due.is_empty() { WITHOUT_LOGIN_SWEEP_MS } else { CLOSED_APART_MS };
-            if let Some(serving) = self.serving() {
+            if let Some(serving) = self.present() {
                 for conn in due.into_iter().filter(|conn| !is_proven(&serving.shared, conn)) {
                     note_refusal(&serving.shared, &conn, "", &unauthenticated.too_late());
                     conn.close_after_flush();

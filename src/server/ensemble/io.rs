@@ -4,7 +4,7 @@
 //! # Invariants
 //!
 //! * What goes to a link is handed over in the member's order.
-//! * Clients are let in only after the member serves, and are let go before it does anything else.
+//! * Clients are let in only after the member serves, and are closed or held before it does anything else.
 
 use crate::types::ServerRole;
 use std::sync::Arc;
@@ -180,7 +180,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
         self.status.role_is(change);
         self.figures.role(change, clock::mono());
-        if !serving {
+        if !serving && !self.front.shared().is_some_and(|shared| shared.is_holding()) {
             self.front.kill_all(Kill::NotServing);
         }
         if role == ServerRole::Stopped && self.ending {

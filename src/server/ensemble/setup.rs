@@ -107,6 +107,7 @@ pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> Memb
         multi_address: quorum.multi_address_enabled,
         standalone_enabled: quorum.standalone_enabled,
         self_repair: repairs_itself(settings, me),
+        hold: millis(quorum.election_hold_ms),
         empty_wait: quorum.empty_member_wait.map_or(replica.tick * quorum.init_limit, millis),
         record_commits: true,
         ..MemberConfig::new(me, quorum.ensemble.clone(), replica, entropy::seed())

@@ -5,7 +5,7 @@
 //!
 //! * What a batch has for other members leaves before the loop has its disk operations.
 //! * A configuration that could be kept nowhere is not written, hence not acknowledged.
-//! * Clients are served only while the member's role says so; when it ends, connections do.
+//! * Clients are served only while the member's role says so; when it ends, connections are held or closed.
 
 use crate::types::ServerRole;
 use std::sync::Arc;

@@ -20,7 +20,7 @@ use crate::limits::FREED_AT_ONCE;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::proto::EventKind;
-use crate::replica::{Conn, Event, Observe, SessionEvent, operation_of};
+use crate::replica::{Conn, Event, HoldEvent, Observe, SessionEvent, operation_of};
 use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
@@ -117,6 +117,23 @@ impl Observer {
         metrics.watch_bytes.add(bytes.saturating_sub(4 * told) as u64);
     }
 
+    fn hold(&self, event: HoldEvent) {
+        let own = &self.metrics.own;
+        match event {
+            HoldEvent::Begins { connections } => {
+                own.connections_held.add(connections as u64);
+                info!(connections, "client connections stay open until there is a leader again");
+            }
+            HoldEvent::Closes { connections, why } => {
+                own.held_connections_closed.add(connections as u64);
+                info!(connections, "held client connections are closed: {why}");
+            }
+            HoldEvent::Resumes { connections, requests } => {
+                info!(connections, requests, "held client connections are served again");
+            }
+        }
+    }
+
     fn session(&self, id: SessionId, what: SessionEvent, conn: Option<&Conn>) {
         match what {
             SessionEvent::Opened => debug!(session = %id, "session opened"),
@@ -167,6 +184,7 @@ impl Observe for Observer {
                 self.metrics.ack_latency.record(&server.0.to_string(), age_ms);
             }
             Event::Acknowledged { .. } => {}
+            Event::Hold(event) => self.hold(event),
             Event::LeftByVoter => self.metrics.quit_leading_due_to_disloyal_voter.inc(),
             Event::Sync { snapshot, in_flight, begins } => self.measures.sync(snapshot, in_flight, begins),
             Event::Denied { conn, op, path, code } => {

@@ -115,20 +115,24 @@ impl Leader {
             }
             PacketKind::Revalidate => {
                 let touch = Touch::decode(&data).map_err(bad)?;
-                self.out.push_back(LeaderOutput::Revalidate { link, server, touch });
+                self.pass_on(LeaderOutput::Revalidate { link, server, touch });
             }
             PacketKind::Request if self.stage == Stage::Serving => {
                 let request = Forwarded::decode(&data).map_err(bad)?;
-                let asked = LeaderOutput::Request { link, server, request, auth: packet.auth };
-                match &mut self.paused {
-                    Some(held) => held.push(asked),
-                    None => self.out.push_back(asked),
-                }
+                self.pass_on(LeaderOutput::Request { link, server, request, auth: packet.auth });
             }
             PacketKind::Request => return Err("a request before the leader serves".into()),
             other => return Err(format!("{other:?} is no learner's to send")),
         }
         Ok(())
+    }
+
+    /// Outputs a learner's request that may lead to a proposal, or keeps it while writes are paused.
+    fn pass_on(&mut self, request: LeaderOutput) {
+        match &mut self.paused {
+            Some(held) => held.push(request),
+            None => self.out.push_back(request),
+        }
     }
 
     /// Commits the outstanding proposals that a quorum has synced to disk, oldest first.
@@ -158,6 +162,7 @@ impl Leader {
                 && let Some(next) = self.outstanding.pop_front()
             {
                 leads_on = self.commit(next);
+                self.answer_revalidations();
                 // One acknowledgement often commits several proposals. A sync that was admitted between two of them
                 // must be answered between their commits.
                 if !mutant::on("sync-after-later-commits") {

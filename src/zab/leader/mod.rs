@@ -113,6 +113,8 @@ pub struct Leader {
     proposed: Zxid,
     /// Syncs of learners in the order of their admission, each with the transaction whose commit it follows.
     syncs: VecDeque<(Zxid, LinkId)>,
+    /// Answers to revalidations, in the same form.
+    revalidations: VecDeque<(Zxid, LinkId, Revalidation)>,
     /// Members whose epoch is known, and who accepted the new one.
     known: BTreeSet<ServerId>,
     accepted_by: BTreeSet<ServerId>,
@@ -163,6 +165,7 @@ impl Leader {
             window,
             outstanding: VecDeque::new(),
             syncs: VecDeque::new(),
+            revalidations: VecDeque::new(),
             known: BTreeSet::from([config.me]),
             accepted_by: BTreeSet::new(),
             supporters: BTreeSet::new(),
@@ -313,9 +316,20 @@ impl Leader {
         self.electorate
     }
 
-    /// The leader's word on a session, for the learner that asked.
-    pub fn revalidated(&mut self, link: LinkId, word: Revalidation) {
-        self.send(link, Packet::with(PacketKind::Revalidate, Zxid(-1), word.encode()));
+    /// Answers a learner's revalidation directly after the commit of `after`. The rules of [`Leader::sync`] apply.
+    pub fn revalidated(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
+        self.revalidations.push_back((after, link, answer));
+        self.answer_revalidations();
+    }
+
+    fn answer_revalidations(&mut self) {
+        while let Some((after, link, answer)) = self.revalidations.front().copied()
+            && after <= self.proposed
+            && self.outstanding.front().is_none_or(|oldest| oldest.proposal.zxid > after)
+        {
+            self.revalidations.pop_front();
+            self.send(link, Packet::with(PacketKind::Revalidate, Zxid(-1), answer.encode()));
+        }
     }
 
     fn packet(&mut self, link: LinkId, packet: Packet, now: Instant) {
@@ -354,6 +368,7 @@ impl Leader {
     fn forget(&mut self, link: LinkId) {
         self.electorate += 1;
         self.syncs.retain(|(_, waiting)| *waiting != link);
+        self.revalidations.retain(|(_, waiting, _)| *waiting != link);
         self.hand_over_lost(link);
     }
 

@@ -1,6 +1,7 @@
 //! I11: answers come in the order of requests, and a client's zxid never goes back; what a session
 //! asked later is never overtaken by what it asked earlier elsewhere. The requests that a learner forwards become
-//! history in the order in which it sent them.
+//! history in the order in which it sent them. No write becomes history twice, and none that a client has given up is
+//! proposed after that client has resumed its session.
 
 use super::{Check, Seen, View};
 use crate::book::id;
@@ -20,6 +21,10 @@ pub struct ClientOrder {
     place: usize,
     /// What each learner has forwarded in its present role.
     forwarded: BTreeMap<Who, ForwardedRequests>,
+    /// The greatest zxid that any member has logged.
+    proposed: i64,
+    /// For each resumed session: the last xid of its earlier connections, and `proposed` when it was resumed.
+    resumed: HashMap<i64, (i32, i64)>,
 }
 
 #[derive(Default)]
@@ -39,6 +44,10 @@ impl Check for ClientOrder {
     fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
         match seen {
             Seen::Delivered { .. } => self.history(view),
+            Seen::Appended { zxid, .. } => {
+                self.proposed = self.proposed.max(*zxid);
+                Ok(())
+            }
             Seen::Role { who, .. } => {
                 self.forwarded.remove(who);
                 Ok(())
@@ -68,6 +77,7 @@ impl Check for ClientOrder {
                 Ok(())
             }
             Seen::Connected { client, who, session, last } if *session != 0 && !client.peeking => {
+                self.resumed.insert(*session, (client.last_xid(), self.proposed));
                 if *last < client.last_zxid {
                     return Err(format!(
                         "{} is at {} and takes client {}, which has seen {}",
@@ -104,6 +114,17 @@ impl ClientOrder {
                 continue;
             }
             self.link_order(&header)?;
+            if let Some((last_xid, proposed)) = self.resumed.get(&header.client_id)
+                && header.cxid <= *last_xid
+                && header.zxid.0 > *proposed
+                && !matches!(known.record.txn, Txn::CloseSession { .. })
+            {
+                let (session, xid) = (header.client_id, header.cxid);
+                return Err(format!(
+                    "request {xid} of session {session:x} was given up before it was proposed as {}",
+                    header.zxid
+                ));
+            }
             let before = self.last.insert(header.client_id, header.cxid);
             if let Some(before) = before.filter(|b| *b >= header.cxid) {
                 let (session, xid) = (header.client_id, header.cxid);

@@ -199,6 +199,11 @@ impl Client {
         frame.split_off(4)
     }
 
+    /// The xid of its latest request.
+    pub fn last_xid(&self) -> i32 {
+        self.next_xid
+    }
+
     /// The connection is gone; the session is not.
     pub fn lose_connection(&mut self) {
         self.phase = Phase::Away;

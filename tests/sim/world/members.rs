@@ -292,6 +292,9 @@ impl World {
             config.record_commits = true;
         }
         config.pace = self.plan.pace;
+        if self.plan.seed % 13 == 12 && !self.plan.keeps_connections {
+            config.hold = Duration::ZERO;
+        }
         if self.plan.shape.second_site {
             config.second_site = config.ensemble.observers().collect();
             config.relays = self.plan.seed % 2 == 1;

@@ -458,10 +458,11 @@ impl World {
     /// A member's tree went on: what it serves becomes history.
     fn deliver(&mut self, who: Who) {
         let page = &self.book.pages[who];
-        if !page.serving || self.last_copy.is_some() {
+        let Some(process) = &self.machines[who].process else { return };
+        // A member that holds clients through an election may show them its tree, so all of it must be committed.
+        if !(page.serving || process.shared.is_holding()) || self.last_copy.is_some() {
             return;
         }
-        let Some(process) = &self.machines[who].process else { return };
         let shared = process.shared.clone();
         let last = shared.store().tree.last_zxid().0;
         if last == page.delivered {

@@ -231,6 +231,9 @@ impl World {
         }
         for (wire, bytes, close) in out {
             (wire, &bytes).hash(&mut self.hash);
+            if close {
+                self.check_close(wire);
+            }
             let way = self.outside_way();
             let mut ended = None;
             if let Some(w) = self.wires.get_mut(&wire) {
@@ -244,6 +247,20 @@ impl World {
                 self.tell(who, MemberInput::Client(Input::Gone { conn }));
             }
         }
+    }
+
+    /// In a run whose faults only change the leader, a running member has no reason to close a connection that is in use.
+    fn check_close(&self, wire: u64) {
+        let Some(client) = self.wires.get(&wire).map(|w| &self.clients[w.client]) else { return };
+        let is_in_use = client.wire == wire
+            && client.phase == Phase::There
+            && client.sent.iter().all(|sent| sent.ask != crate::clients::Ask::Close);
+        assert!(
+            !(self.plan.keeps_connections && is_in_use),
+            "I15: {} closes the connection of client {}",
+            id(client.at),
+            client.number
+        );
     }
 
     /// Frames of a member arrive at a client.

@@ -125,7 +125,7 @@ impl Electing {
 
     pub fn timeout(&mut self, cx: &mut Context, now: Now) -> Readiness {
         match self.stage {
-            Stage::Replaying { end } => return self.log_settled(end, cx),
+            Stage::Replaying { end } => return self.log_settled(end, cx, now),
             Stage::Pausing { until } if now.mono >= until => self.begin_election(cx, now),
             Stage::Looking { read_only_at } => self.looking_timeout(read_only_at, cx, now),
             _ => {}
@@ -137,7 +137,7 @@ impl Electing {
 /// Bringing the tree to the end of the log.
 impl Electing {
     /// The disk has completed or dropped everything that the last role gave it, and the log ends at `last`.
-    pub fn log_settled(&mut self, last: Durable<Zxid>, cx: &mut Context) -> Readiness {
+    pub fn log_settled(&mut self, last: Durable<Zxid>, cx: &mut Context, now: Now) -> Readiness {
         if !matches!(self.stage, Stage::Settling | Stage::Replaying { .. }) {
             return Readiness::NotReady;
         }
@@ -149,9 +149,7 @@ impl Electing {
             uncommitted.clear();
             return Readiness::Ready;
         }
-        // Everything in the log is applied, committed or not, as after a restart. If this member wins the election, its
-        // whole log becomes committed. If it loses, the leader truncates what it does not have itself.
-        if !cx.node.fast_forward(&last) {
+        if !reconcile_node(&last, cx, now) {
             self.stage = Stage::Replaying { end: last };
             return Readiness::NotReady;
         }
@@ -161,8 +159,7 @@ impl Electing {
         for proposal in uncommitted.drain(..).filter(|proposal| proposal.zxid <= end) {
             window.push(proposal);
         }
-        let applied = cx.node.shared().store().tree.last_zxid();
-        if applied == end && window.end() == end {
+        if cx.node.history_end() == end && window.end() == end {
             return Readiness::Ready;
         }
         // The other members can commit a transaction that the local disk had no room for. The tree is then ahead of the
@@ -333,6 +330,21 @@ impl Electing {
     }
 }
 
+/// Takes one step of bringing the node to the end of the log. Returns true when it is there.
+///
+/// If this member wins the election, its whole log becomes committed. If it loses, the leader truncates what it does not
+/// have itself. A node without clients applies everything now, as after a restart. One that holds clients waits.
+fn reconcile_node(last: &Durable<Zxid>, cx: &mut Context, now: Now) -> bool {
+    if cx.node.is_holding() && cx.node.divergence().is_some() {
+        cx.node.look(now);
+    }
+    if cx.node.is_holding() {
+        cx.node.settle_hold(last, now) && cx.node.divergence().is_none()
+    } else {
+        cx.node.fast_forward(last)
+    }
+}
+
 fn begin_round(cx: &mut Context, now: Now) {
     cx.election.set_quorums(cx.membership.quorums());
     // While the other site may have been promoted, nobody here may be elected, so the member abstains. It still says
@@ -348,7 +360,7 @@ fn begin_round(cx: &mut Context, now: Now) {
 /// Withdraws the vote, and stops serving reads.
 fn abandon_election(why: impl Display, cx: &mut Context, now: Now) {
     cx.election.resign();
-    cx.node.look(now);
+    cx.node.stop_reading(now);
     cx.report_no_leader(ServerRole::Looking, why);
 }
 

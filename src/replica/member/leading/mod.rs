@@ -19,17 +19,37 @@ use super::role_end::{Appointment, Inheritance, RoleEnd};
 use super::status::MemberStatus;
 use crate::disk::Durable;
 use crate::peer::{Packet, PacketKind, PeerState, Position, Revalidation};
-use crate::replica::{DiskOp, Event, Input, Standing};
+use crate::replica::{CannotPropose, DiskOp, Event, Input, LearnerLink, Standing};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput};
 use crate::zab::{Proposal, Vote, Window};
 use std::collections::VecDeque;
+use std::time::Duration;
 use touches::TouchBacklog;
+
+/// How long a snapshot for a learner waits for this leader to be established. If that does not happen, the quorum may
+/// depend on the snapshot, which needs the whole history in the tree. The held connections are closed to allow that.
+const SNAPSHOT_WAIT: Duration = Duration::from_millis(500);
+
+/// How far the node is in this term.
+#[derive(Debug)]
+enum Service {
+    /// No quorum follows yet.
+    Synchronizing {
+        since: Instant,
+    },
+    /// A quorum follows, and the node applies the end of the history. The learners' requests wait for that.
+    CatchingUp {
+        requests: Vec<LeaderOutput>,
+    },
+    Serving,
+}
 
 /// One term as the leader.
 #[derive(Debug)]
 pub(super) struct Leading {
     leader: Leader,
+    service: Service,
     /// The vote that elected this member.
     vote: Vote,
     /// Client inputs that arrived while the leader was paused.
@@ -42,13 +62,16 @@ pub(super) struct Leading {
     // Buffers for the node's outputs. They are empty between calls, and kept to avoid an allocation per request.
     proposals: Vec<Proposal>,
     syncs: Vec<(LinkId, Zxid)>,
-    revalidations: Vec<(LinkId, Revalidation)>,
+    revalidations: Vec<(LinkId, Revalidation, Zxid)>,
 }
 
 impl Leading {
     /// Begins discovery. Clients are served only once a quorum has synchronized with this member's history.
     pub fn begin(vote: Vote, window: Window, learners: EarlyLearners, cx: &mut Context, now: Now) -> Leading {
-        cx.node.look(now);
+        cx.node.stop_reading(now);
+        if !cx.config.leader_serves {
+            cx.node.abandon_hold("this server leads, and leaderServes is off", now);
+        }
         let mut leader =
             Leader::new(leader_config(cx), cx.membership.quorums(), cx.promises, window, now.mono);
         leader.supported_by(cx.election.supporters().clone());
@@ -65,6 +88,7 @@ impl Leading {
         }
         Leading {
             leader,
+            service: Service::Synchronizing { since: now.mono },
             vote,
             delayed_inputs: VecDeque::new(),
             touches: TouchBacklog::default(),
@@ -92,9 +116,9 @@ impl Leading {
         self.vote
     }
 
-    /// The epoch, once a quorum follows.
-    pub fn established_epoch(&self) -> Option<u32> {
-        self.leader.is_serving().then(|| self.leader.epoch())
+    /// The epoch, once a quorum follows and the node leads.
+    pub fn serving_epoch(&self) -> Option<u32> {
+        matches!(self.service, Service::Serving).then(|| self.leader.epoch())
     }
 
     pub fn delayed_inputs(&self) -> usize {
@@ -189,6 +213,9 @@ impl Leading {
 
     pub fn timeout(&mut self, cx: &mut Context, now: Now) {
         self.leader.timeout(now.mono);
+        if self.hold_ends(cx).is_some_and(|end| now.mono >= end) {
+            cx.node.abandon_hold("a follower needs a snapshot before this server can lead", now);
+        }
         // A full turn of the node may expire sessions. A paused leader must not propose that, and a session must not
         // expire while a learner's report that it is alive is still in the backlog.
         if self.leader.is_paused() || self.touches.has_work() {
@@ -204,8 +231,15 @@ impl Leading {
         } else if self.leader.is_paused() {
             self.leader.poll_timeout()
         } else {
-            self.leader.poll_timeout().min(cx.node.poll_timeout())
+            let next = self.leader.poll_timeout().min(cx.node.poll_timeout());
+            self.hold_ends(cx).map_or(next, |end| end.min(next))
         }
+    }
+
+    /// When the held connections have to be closed for the sake of a snapshot: see [`SNAPSHOT_WAIT`].
+    fn hold_ends(&self, cx: &Context) -> Option<Instant> {
+        let Service::Synchronizing { since } = self.service else { return None };
+        (cx.node.is_holding() && cx.outbox.next_blocked().is_some()).then(|| since + SNAPSHOT_WAIT)
     }
 }
 
@@ -218,6 +252,10 @@ impl Leading {
         while let Some(output) = self.leader.poll_output() {
             progressed = true;
             self.carry_out(output, cx, now)?;
+        }
+        if matches!(self.service, Service::CatchingUp { .. }) && !cx.node.is_behind() {
+            progressed = true;
+            self.begin_service(cx, now)?;
         }
         match cx.node.step_down() {
             Some(why) => Err(RoleEnd::CannotPropose(why)),
@@ -264,13 +302,19 @@ impl Leading {
         for (link, after) in self.syncs.drain(..) {
             self.leader.sync(link, after);
         }
-        for (link, revalidation) in self.revalidations.drain(..) {
-            self.leader.revalidated(link, revalidation);
+        for (link, revalidation, after) in self.revalidations.drain(..) {
+            self.leader.revalidated(link, revalidation, after);
         }
         progressed
     }
 
     fn carry_out(&mut self, output: LeaderOutput, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+        if let Service::CatchingUp { requests } = &mut self.service
+            && matches!(output, LeaderOutput::Request { .. } | LeaderOutput::Revalidate { .. })
+        {
+            requests.push(output);
+            return Ok(());
+        }
         match output {
             LeaderOutput::Send { link, item } => {
                 self.sync_source().send(link, item, &mut cx.node, &mut cx.outbox, now)
@@ -279,14 +323,14 @@ impl Leading {
             LeaderOutput::PersistAccepted(epoch) => cx.outbox.disk(DiskOp::Accepted(epoch)),
             LeaderOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::Current(epoch)),
             LeaderOutput::FindInLog { link, zxid } => cx.outbox.disk(DiskOp::Find { link, zxid }),
-            LeaderOutput::Established { epoch } => self.established(epoch, cx, now),
+            LeaderOutput::Established { .. } => self.established(cx, now)?,
             LeaderOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
-            LeaderOutput::Request { link, request, auth, .. } => {
-                cx.node.forwarded(link, request, auth, now);
+            LeaderOutput::Request { link, server, request, auth } => {
+                cx.node.forwarded(LearnerLink { server, link }, request, auth, now);
                 self.forward_node_outputs(cx, now);
             }
-            LeaderOutput::Revalidate { link, touch, .. } => {
-                cx.node.revalidate(link, touch, now);
+            LeaderOutput::Revalidate { link, server, touch } => {
+                cx.node.revalidate(LearnerLink { server, link }, touch, now);
                 self.forward_node_outputs(cx, now);
             }
             LeaderOutput::Touched { server, touches } => self.touches.push(server, touches),
@@ -298,7 +342,7 @@ impl Leading {
                 self.designated = cx.activate_config(&ensemble, Some(cx.config.me), designated).designated;
             }
             LeaderOutput::HandedOver { .. } => {
-                // Everything is committed. Clients get their replies before the end of the role closes their connections.
+                // Everything is committed. Clients get their replies now, in case their connections are not held.
                 cx.node.finish(now);
                 cx.transfer.answer(Ok(()), &mut cx.outbox);
             }
@@ -315,8 +359,24 @@ impl Leading {
     }
 
     /// A quorum has acknowledged NEWLEADER. This member's whole history is committed now, and broadcast begins.
-    fn established(&mut self, epoch: u32, cx: &mut Context, now: Now) {
+    fn established(&mut self, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+        // Members that start later join the leader and epoch that a quorum reports to them.
+        let vote = Vote { leader: cx.config.me, peer_epoch: i64::from(self.leader.epoch()), ..self.vote };
+        cx.election.settle(PeerState::Leading, vote);
+        self.service = Service::CatchingUp { requests: Vec::new() };
+        cx.node.release_hold(now);
+        if cx.node.is_behind() { Ok(()) } else { self.begin_service(cx, now) }
+    }
+
+    /// The tree shows the whole history, so new requests can be checked against it.
+    fn begin_service(&mut self, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+        if cx.node.divergence().is_some() {
+            return Err(RoleEnd::CannotPropose(CannotPropose::Diverged));
+        }
+
+        let epoch = self.leader.epoch();
         cx.node.lead(epoch, now);
+        self.sync_source().send_due_snapshots(&mut cx.node, &mut cx.outbox, now);
         // After a promotion, clients may have seen zxids of the old site that never arrived here. Members refuse such a
         // client until they have a greater zxid themselves, so a generation begins with an empty transaction.
         let last = *cx.promises.last.get();
@@ -325,10 +385,14 @@ impl Leading {
         }
         // The node ignored reports while it was not leading.
         self.reported_electorate = None;
-        // Members that start later join the leader and epoch that a quorum reports to them.
-        let vote = Vote { leader: cx.config.me, peer_epoch: i64::from(epoch), ..self.vote };
-        cx.election.settle(PeerState::Leading, vote);
         report(cx, epoch, cx.config.leader_serves, "a quorum follows");
+        self.report_electorate(cx);
+        if let Service::CatchingUp { requests } = std::mem::replace(&mut self.service, Service::Serving) {
+            for request in requests {
+                self.carry_out(request, cx, now)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -358,7 +422,7 @@ impl Leading {
             (self.leader.is_drained() && sites.may_switch(end)) || mutant::on("switch-loses-writes");
         if may_switch {
             sites.enter(next, now.mono);
-            // Clients get their replies before the end of the role closes their connections.
+            // Clients get their replies now, in case their connections are not held.
             cx.node.finish(now);
         }
         may_switch

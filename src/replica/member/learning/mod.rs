@@ -30,6 +30,15 @@ use masters::Choice;
 use std::time::Duration;
 use uplink::{Due, Uplink};
 
+/// How far the node is in this role.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Service {
+    Synchronizing,
+    /// UPTODATE has arrived, and the node applies the history that it postponed for the sake of its held clients.
+    CatchingUp,
+    Serving,
+}
+
 /// One attempt to follow a leader, from the first dial to the end of the role.
 #[derive(Debug)]
 pub(super) struct Learning {
@@ -38,8 +47,7 @@ pub(super) struct Learning {
     vote: Vote,
     is_observer: bool,
     uplink: Uplink,
-    /// Synchronization is complete, and clients are served.
-    is_serving: bool,
+    service: Service,
     /// The end of the log when the role began. What the leader replaces of it is saved from here.
     initial_window: Window,
     /// The role that a reconfiguration has assigned to this member for the time after this one.
@@ -81,7 +89,7 @@ impl Learning {
             vote,
             is_observer,
             uplink: Uplink::open(choice, vote.leader, is_retry, &cx.config, &mut cx.outbox, now.mono),
-            is_serving: false,
+            service: Service::Synchronizing,
             initial_window: window,
             designated: None,
             to_leader: Vec::new(),
@@ -108,17 +116,27 @@ impl Learning {
 
     /// The leader and its epoch, once this member serves clients.
     pub fn serving_under(&self) -> Option<(ServerId, u32)> {
-        self.is_serving.then(|| (self.vote.leader, self.learner.epoch()))
+        self.is_serving().then(|| (self.vote.leader, self.learner.epoch()))
+    }
+
+    /// The epoch, if this member serves clients and can keep them when the role ends. Other leaders than Oxkeeper's do not
+    /// record the sessions that move, so that a connection might belong to a client that has left.
+    pub fn holdable_epoch(&self) -> Option<u32> {
+        (self.is_serving() && self.learner.has_native_leader()).then(|| self.learner.epoch())
+    }
+
+    fn is_serving(&self) -> bool {
+        self.service == Service::Serving
     }
 
     /// Whether this member serves clients, and `link` leads to its master.
     pub fn serves_through(&self, link: LinkId) -> bool {
-        self.is_serving && self.uplink.link() == link
+        self.is_serving() && self.uplink.link() == link
     }
 
     /// The master, as long as it has not let this member serve.
     pub fn unproven_master(&self) -> Option<ServerId> {
-        (!self.is_serving).then(|| self.uplink.master())
+        (self.service == Service::Synchronizing).then(|| self.uplink.master())
     }
 
     /// Whether packets arrive from the leader itself, and not through a relay.
@@ -210,7 +228,7 @@ impl Learning {
             leader_check::check_epoch(self.vote.leader, packet.zxid.epoch(), cx, now.mono)
                 .map_err(RoleEnd::Refused)?;
         }
-        if !self.is_serving
+        if self.service == Service::Synchronizing
             && let Some(offer) = self.offer_in(&packet)
         {
             leader_check::check_offer(offer, cx, now.mono).map_err(RoleEnd::Refused)?;
@@ -251,7 +269,7 @@ impl Learning {
         }
         let master = self.uplink.master();
         let phase = self.learner.phase_name();
-        if self.is_serving {
+        if self.is_serving() {
             Err(RoleEnd::LinkLost { master, phase, cause })
         } else {
             Err(RoleEnd::JoinFailed { master, phase, cause })
@@ -285,6 +303,10 @@ impl Learning {
             progressed = true;
             self.carry_out(output, cx, now)?;
         }
+        if self.service == Service::CatchingUp && cx.node.has_caught_up() {
+            progressed = true;
+            self.serve(cx, now);
+        }
         // A member that abstains has asked for a snapshot, and its tree may differ until that is installed.
         match cx.node.divergence().filter(|_| !cx.history.abstains()) {
             Some(divergence) => Err(RoleEnd::Diverged(Box::new(divergence.clone()))),
@@ -312,14 +334,17 @@ impl Learning {
             LearnerOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::Current(epoch)),
             LearnerOutput::Append(proposal) => self.append(proposal, cx, now)?,
             LearnerOutput::Truncate(to) => leader_check::truncate_log(to, &self.initial_window, cx),
-            LearnerOutput::Install(_) => leader_check::install_snapshot(
-                self.uplink.link(),
-                self.learner.epoch(),
-                &self.initial_window,
-                cx,
-            ),
+            LearnerOutput::Install(_) => {
+                cx.node.abandon_hold("this server has received a snapshot from its new leader", now);
+                leader_check::install_snapshot(
+                    self.uplink.link(),
+                    self.learner.epoch(),
+                    &self.initial_window,
+                    cx,
+                );
+            }
             LearnerOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
-            LearnerOutput::Serve { epoch } => self.serve(epoch, cx),
+            LearnerOutput::Serve { .. } => self.up_to_date(cx, now),
             LearnerOutput::Revalidated(revalidation) => cx.node.revalidated(revalidation, now),
             LearnerOutput::Synced => cx.node.synced(now),
             LearnerOutput::WantTouches { zxid } => self.learner.pong(zxid, &cx.node.touches(now)),
@@ -354,9 +379,18 @@ impl Learning {
     }
 
     /// UPTODATE has arrived: a quorum has the leader's history, and so does this member.
-    fn serve(&mut self, epoch: u32, cx: &mut Context) {
-        cx.node.serve();
-        self.is_serving = true;
+    fn up_to_date(&mut self, cx: &mut Context, now: Now) {
+        self.service = Service::CatchingUp;
+        cx.node.release_hold(now);
+        if cx.node.has_caught_up() {
+            self.serve(cx, now);
+        }
+    }
+
+    fn serve(&mut self, cx: &mut Context, now: Now) {
+        let epoch = self.learner.epoch();
+        cx.node.serve(epoch, now);
+        self.service = Service::Serving;
         // Members that start later join the leader and epoch that a quorum reports to them.
         let state = if self.is_observer { PeerState::Observing } else { PeerState::Following };
         cx.election.settle(state, Vote { peer_epoch: i64::from(epoch), ..self.vote });

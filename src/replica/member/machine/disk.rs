@@ -81,7 +81,7 @@ impl Member {
 
     pub(super) fn log_settled(&mut self, last: Durable<Zxid>, now: Now) {
         if let Phase::Electing(electing) = &mut self.phase {
-            let readiness = electing.log_settled(last, &mut self.cx);
+            let readiness = electing.log_settled(last, &mut self.cx, now);
             self.look_if_ready(readiness, now);
         }
     }
@@ -93,6 +93,8 @@ impl Member {
         self.cx.update_config_znode();
         match &mut self.phase {
             Phase::Electing(electing) => {
+                // If this has ended a hold, the node still has the state of a learner.
+                self.cx.node.stop_reading(now);
                 let readiness = electing.reloaded(window, &mut self.cx);
                 self.look_if_ready(readiness, now);
             }

@@ -130,6 +130,7 @@ impl Member {
 
     /// Does the work that is due.
     pub fn timeout(&mut self, now: Now) {
+        self.cx.node.close_overdue(now);
         match &mut self.phase {
             Phase::Electing(electing) => {
                 let readiness = electing.timeout(&mut self.cx, now);
@@ -157,6 +158,7 @@ impl Member {
             Phase::Leading(leading) => leading.poll_timeout(&self.cx),
             Phase::Learning(learning) => learning.poll_timeout(&self.cx),
         };
+        let phase = self.cx.node.hold_deadline().map_or(phase, |deadline| deadline.min(phase));
         self.cx.second_site.get().map_or(phase, |sites| phase.min(sites.poll_timeout()))
     }
 
@@ -290,7 +292,7 @@ impl Member {
     fn serving_under(&self) -> Option<(ServerId, u32)> {
         match &self.phase {
             Phase::Electing(_) => None,
-            Phase::Leading(leading) => leading.established_epoch().map(|epoch| (self.cx.config.me, epoch)),
+            Phase::Leading(leading) => leading.serving_epoch().map(|epoch| (self.cx.config.me, epoch)),
             Phase::Learning(learning) => learning.serving_under(),
         }
     }

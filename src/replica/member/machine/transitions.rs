@@ -69,15 +69,23 @@ impl Member {
 
     /// Ends the role, if there is one. The next election begins when the disk has finished the role's operations.
     pub(super) fn end_role(&mut self, cause: RoleEnd, now: Now) {
-        match &self.phase {
+        let holdable_epoch = match &self.phase {
             Phase::Electing(_) => return,
-            Phase::Leading(_) => {}
-            Phase::Learning(learning) => self.masters.set_failed(learning.unproven_master()),
-        }
+            Phase::Leading(leading) => leading.serving_epoch(),
+            Phase::Learning(learning) => {
+                self.masters.set_failed(learning.unproven_master());
+                learning.holdable_epoch()
+            }
+        };
         let delayed_inputs = self.close_role(&cause);
         let cx = &mut self.cx;
         cx.election.resign();
-        cx.node.look(now);
+        match holdable_epoch {
+            _ if !cause.allows_hold() || cx.node.divergence().is_some() => cx.node.look(now),
+            _ if cx.node.is_holding() => cx.node.keep_holding(),
+            Some(epoch) => cx.node.hold(epoch, cx.config.hold, now),
+            None => cx.node.look(now),
+        }
         if let Some(survey) = cx.history.survey() {
             survey.restart();
         }
@@ -85,7 +93,7 @@ impl Member {
             cx.history.suspect();
             cx.outbox.disk(DiskOp::Keep(Box::new(divergence.clone())));
         }
-        self.reject(delayed_inputs, now);
+        self.pass_on(delayed_inputs, now);
         // The disk has one queue, so its answer to this operation comes after the answers to all of the role's.
         self.cx.outbox.disk(DiskOp::Settle);
         self.cx.report_no_leader(ServerRole::Looking, cause);
@@ -103,7 +111,7 @@ impl Member {
         }
         if !had_withdrawn {
             self.cx.node.look(now);
-            self.reject(delayed_inputs, now);
+            self.pass_on(delayed_inputs, now);
             self.cx.report_no_leader(ServerRole::Stopped, cause);
         }
     }
@@ -126,8 +134,8 @@ impl Member {
         delayed_inputs
     }
 
-    /// Passes inputs to a node that has stopped serving, which takes them off the counts of outstanding requests.
-    fn reject(&mut self, inputs: VecDeque<Input>, now: Now) {
+    /// Passes inputs to a node that has stopped serving. It holds them, or takes them off the counts of outstanding requests.
+    fn pass_on(&mut self, inputs: VecDeque<Input>, now: Now) {
         for input in inputs {
             self.cx.node.handle(input, now);
         }

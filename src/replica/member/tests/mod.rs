@@ -1,5 +1,6 @@
 //! Members that elect, serve, fail and come back, wired by hand.
 
+mod hold;
 mod last_copy;
 mod net;
 mod observers;

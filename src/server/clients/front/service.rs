@@ -112,7 +112,7 @@ impl Front {
         now: Now,
         batch: &mut Vec<CoreMessage>,
     ) -> Verdict {
-        let Some(serving) = self.serving() else {
+        let Some(serving) = self.serving_for(conn) else {
             return Verdict::Close(CloseReason::NotServing);
         };
         if !prepare(&serving.shared, conn, body) {
@@ -166,7 +166,7 @@ impl Front {
             Phase::Established if conn.is_logging_in() || conn.awaits_long_answer() => true,
             Phase::Established => {
                 let limit = || self.outstanding_limit.load(Relaxed);
-                conn.in_flight() > 0 && self.serving().is_some_and(|s| s.shared.is_full(limit()))
+                conn.in_flight() > 0 && self.present().is_some_and(|s| s.shared.is_full(limit()))
             }
         }
     }
@@ -369,7 +369,7 @@ impl Service for Front {
 
     fn refuses(&self, conn: &Conn, length: usize) -> Option<CloseReason> {
         let unauthenticated = self.unauthenticated.as_ref()?;
-        let serving = self.serving()?;
+        let serving = self.serving_for(conn)?;
         if is_proven(&serving.shared, conn) || unauthenticated.has_room(conn, length) {
             return None;
         }

@@ -48,7 +48,7 @@ impl Front {
 
     /// Finds the limits of who the client is by now; false if it is one connection too many.
     fn counts(&self, state: &mut State, conn: &Arc<Conn>, now: Now, connects: bool) -> bool {
-        let Some(serving) = self.serving() else { return true };
+        let Some(serving) = self.serving_for(conn) else { return true };
         let providers = &serving.shared.config().providers;
         let rules = self.fair_share.rules();
         let Err(meter) = state.count_for(&rules, conn.identities(), providers, connects) else {
@@ -140,7 +140,7 @@ impl Front {
 
     /// Has the node refuse a request for a watch, so that the error keeps its position among the replies.
     fn refuse(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
-        let Some(serving) = self.serving() else { return };
+        let Some(serving) = self.serving_for(conn) else { return };
         match accept(&serving.shared, conn, body, now.mono, now, true) {
             Accepted::ToCore(input) => batch.push(CoreMessage::Input(input)),
             Accepted::Answered | Accepted::Sasl { .. } => {}

@@ -1,0 +1,123 @@
+//! Client connections that are held through a change of leader.
+
+use super::*;
+use crate::proto::xid;
+use crate::replica::Phase;
+
+fn three() -> (Cluster, i64, [i64; 2]) {
+    let mut cluster = Cluster::new(3, |_| {});
+    let leader = cluster.elect();
+    let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
+    (cluster, leader, followers)
+}
+
+/// The xid and the error code of every frame that the client has received.
+fn received(client: &Client) -> Vec<(i32, i32)> {
+    let header = |frame: Vec<u8>| ReplyHeader::decode(&mut Reader::new(&frame)).unwrap();
+    frames(&client.conn).into_iter().map(header).map(|header| (header.xid, header.err)).collect()
+}
+
+fn watch(cluster: &mut Cluster, client: &mut Client, path: &str) -> Option<i32> {
+    cluster.ask(client, OpCode::Exists, &Asked::Exists { path: path.into(), watch: true })
+}
+
+fn stall(cluster: &mut Cluster, members: &[i64], is_stalled: bool) {
+    for member in members {
+        cluster.servers.get_mut(member).unwrap().stalled = is_stalled;
+    }
+}
+
+#[test]
+fn a_write_in_the_new_history_gets_its_reply_after_its_event() {
+    let (mut cluster, leader, followers) = three();
+    let mut client = cluster.connect(followers[0]);
+    watch(&mut cluster, &mut client, "/a");
+    stall(&mut cluster, &followers, true);
+    assert_eq!(cluster.create(&mut client, "/a"), None);
+    cluster.kill(leader);
+    stall(&mut cluster, &followers, false);
+    cluster.elect();
+    assert_eq!(received(&client), [(xid::NOTIFICATION, 0), (2, 0)]);
+    assert_eq!(cluster.create(&mut client, "/b"), Some(0));
+    cluster.agree();
+}
+
+#[test]
+fn a_truncated_write_of_a_former_leader_is_submitted_again() {
+    let (mut cluster, leader, followers) = three();
+    let mut client = cluster.connect(leader);
+    cluster.cut_off(&[leader]);
+    assert_eq!(cluster.create(&mut client, "/a"), None);
+    assert_eq!(watch(&mut cluster, &mut client, "/a"), None);
+    cluster.pass(1000);
+    assert!(!cluster.exists(followers[0], "/a"));
+    cluster.cut_off(&[]);
+    cluster.pass(15_000);
+    assert_eq!(received(&client), [(1, 0), (2, 0)]);
+    assert!(cluster.exists(followers[0], "/a"));
+}
+
+#[test]
+fn nothing_is_answered_without_a_leader_and_the_hold_ends_in_time() {
+    let (mut cluster, leader, followers) = three();
+    let mut client = cluster.connect(followers[0]);
+    cluster.kill(followers[1]);
+    cluster.kill(leader);
+    assert_eq!(watch(&mut cluster, &mut client, "/"), None);
+    assert_eq!(cluster.ask(&mut client, OpCode::Ping, &Asked::Ping), None);
+    cluster.pass(4900);
+    assert_eq!(client.conn.phase(), Phase::Established);
+    cluster.pass(200);
+    assert_eq!(client.conn.phase(), Phase::Closed);
+    assert_eq!(received(&client), []);
+    assert_eq!(cluster.servers[&followers[0]].member.shared().outstanding(), 0);
+}
+
+#[test]
+fn a_hold_of_zero_closes_connections_with_the_role() {
+    let mut cluster = Cluster::new(3, |config| config.hold = Duration::ZERO);
+    let leader = cluster.elect();
+    let client = cluster.connect(leader % 3 + 1);
+    cluster.kill(leader);
+    assert_eq!(client.conn.phase(), Phase::Closed);
+}
+
+#[test]
+fn a_snapshot_ends_the_hold() {
+    let mut cluster = Cluster::new(3, |config| config.force_snapshot = true);
+    let leader = cluster.elect();
+    let clients = [leader % 3 + 1, (leader + 1) % 3 + 1].map(|follower| cluster.connect(follower));
+    cluster.kill(leader);
+    let next = cluster.elect();
+    for client in clients {
+        let expected = if client.server == next { Phase::Established } else { Phase::Closed };
+        assert_eq!(client.conn.phase(), expected);
+    }
+}
+
+#[test]
+fn a_follower_that_returns_to_its_leader_still_owns_its_sessions() {
+    let (mut cluster, leader, followers) = three();
+    let mut client = cluster.connect(followers[0]);
+    cluster.cut_off(&[followers[0]]);
+    assert_eq!(cluster.create(&mut client, "/a"), None);
+    cluster.cut_off(&[]);
+    assert_eq!(cluster.elect(), leader);
+    assert_eq!(received(&client), [(1, 0)]);
+}
+
+#[test]
+fn a_session_that_was_held_by_the_new_leader_lives_while_its_client_pings() {
+    let (mut cluster, leader, followers) = three();
+    let mut clients = followers.map(|follower| cluster.connect(follower));
+    cluster.kill(leader);
+    cluster.elect();
+    for _ in 0..12 {
+        cluster.pass(5000);
+        for client in &mut clients {
+            assert_eq!(watch(&mut cluster, client, "/"), Some(0));
+        }
+    }
+    cluster.pass(30_000);
+    assert!(clients.iter().all(|client| client.conn.phase() == Phase::Closed));
+}
