@@ -49,6 +49,10 @@ pub const DIAL_FIRST_MS: u64 = 2;
 /// Sessions that observers behind a follower heard of, kept until the leader's next ping; further ones are left to
 /// the ping after it. A leader has that many sessions at most.
 pub const RELAY_TOUCHES: usize = 1 << 20;
+/// Answers to pings that one end of a link remembers until the leader has vouched for them.
+pub const PENDING_ANSWERS: usize = 256;
+/// The longest time between two regular rounds of a leader's pings, ms.
+pub const PING_INTERVAL_MS: u64 = 100;
 
 /// How often a leader notes how far its learners are, for the admin server, ms: people look, not programs.
 pub const LEARNERS_TOLD_MS: u64 = 250;

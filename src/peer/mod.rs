@@ -13,9 +13,11 @@ mod initial;
 mod notification;
 mod packet;
 pub mod payload;
+mod ping;
 
 pub use error::BadPacket;
 pub use heartbeat::{Heartbeat, Lag, Position};
 pub use initial::{ElectionAddress, Initial, InitialDecoded, InitialProtocol};
 pub use notification::{Notification, PeerState};
 pub use packet::{Activation, Forwarded, LearnerInfo, Packet, PacketKind, Revalidation, Touch};
+pub use ping::{Ping, Pong, Round};

@@ -10,6 +10,7 @@
 //!   written after the history that belongs to it.
 //! * A proposal is contiguous with what was before it, or the link ends.
 
+mod answers;
 mod choice;
 pub mod dialling;
 pub mod election;

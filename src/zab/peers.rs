@@ -8,6 +8,7 @@
 //!   the log may lack a part, which its sender alone finds out.
 //! * Where a learner's [`Feed`] says that it is behind, it has been sent every transaction up to there and none later.
 
+use super::answers::Answers;
 use crate::limits::LEADER_LINKS;
 use crate::types::{Instant, LinkId, ServerId, Zxid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +81,7 @@ pub(super) struct Peer {
     pub unacked: Option<(Zxid, Instant)>,
     /// The last proposal sent to it.
     pub sent: Zxid,
+    pub answers: Answers,
 }
 
 impl Peer {
@@ -101,6 +103,7 @@ impl Peer {
             adopted: false,
             unacked: None,
             sent: Zxid(i64::MIN),
+            answers: Answers::default(),
         }
     }
 

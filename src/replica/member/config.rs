@@ -1,6 +1,7 @@
 //! The settings of a member, and the recovered state that it starts from.
 
 use crate::config::quorum::Ensemble;
+use crate::limits::PING_INTERVAL_MS;
 use crate::replica::{Recovered, ReplicaConfig};
 use crate::types::{ServerId, Zxid};
 use crate::zab::leader::Pace;
@@ -26,6 +27,8 @@ pub struct MemberConfig {
     pub init_limit: u32,
     /// `syncLimit`, in ticks.
     pub sync_limit: u32,
+    /// The longest time between two rounds of this member's pings while it leads.
+    pub ping_interval: Duration,
     /// `connectToLearnerMasterLimit`, in ticks. If it is 0, `initLimit` is used.
     pub connect_limit: u32,
     /// How long an election waits for a better vote once a quorum agrees (200 ms in ZooKeeper).
@@ -88,6 +91,7 @@ impl MemberConfig {
             replica,
             init_limit: 10,
             sync_limit: 5,
+            ping_interval: Duration::from_millis(PING_INTERVAL_MS),
             connect_limit: 10,
             finalize_wait: Duration::from_millis(200),
             min_notification: Duration::from_millis(200),

@@ -12,7 +12,7 @@
 use super::peers::{Peer, Stage as At};
 use super::{Leader, LeaderOutput, Outstanding, Stage};
 use crate::peer::payload::encode_designated;
-use crate::peer::{Activation, Forwarded, Packet, PacketKind, Touch};
+use crate::peer::{Activation, Forwarded, Packet, PacketKind, Pong, Touch};
 use crate::txn;
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant, mutant};
 use crate::zab::membership::designated;
@@ -91,7 +91,7 @@ impl Leader {
 
     /// Handles a packet of a learner that has acknowledged NEWLEADER.
     pub(super) fn hear_learner(&mut self, link: LinkId, packet: Packet, now: Instant) -> Result<(), String> {
-        let Some(Peer { server, observer, .. }) = self.peers.get(link).cloned() else { return Ok(()) };
+        let Some(&Peer { server, observer, .. }) = self.peers.get(link) else { return Ok(()) };
         let data = packet.data.unwrap_or_default();
         let bad = |e: crate::peer::BadPacket| e.to_string();
         match packet.kind {
@@ -112,6 +112,7 @@ impl Leader {
                 if !touches.is_empty() {
                     self.out.push_back(LeaderOutput::Touched { server, touches });
                 }
+                self.handle_pong(link, Pong::from_zxid(packet.zxid), now);
             }
             PacketKind::Revalidate => {
                 let touch = Touch::decode(&data).map_err(bad)?;

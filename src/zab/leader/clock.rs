@@ -9,7 +9,6 @@
 
 use super::peers::{Peer, Stage as At};
 use super::{Leader, Stage};
-use crate::peer::{Packet, PacketKind};
 use crate::types::{Instant, LinkId, ServerId, mutant};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +17,7 @@ impl Leader {
     /// When [`Leader::timeout`] has something to do.
     pub fn poll_timeout(&self) -> Instant {
         let next = match self.stage {
-            Stage::Serving => self.next_half_tick,
+            Stage::Serving => self.next_half_tick.min(self.rounds.next_regular),
             _ => self.next_half_tick.min(self.stage_ends),
         };
         let next = self.flow.held_until.map_or(next, |until| next.min(until));
@@ -34,20 +33,21 @@ impl Leader {
         if !matches!(self.stage, Stage::Serving | Stage::Over) && now >= self.stage_ends {
             self.stage_timeout(now);
         }
-        if now < self.next_half_tick || self.stage == Stage::Over {
-            return;
+        if now >= self.next_half_tick && self.stage != Stage::Over {
+            self.half_tick(now);
         }
+        if now >= self.rounds.next_regular && self.stage == Stage::Serving {
+            self.begin_regular_round(now);
+        }
+    }
+
+    fn half_tick(&mut self, now: Instant) {
         self.next_half_tick = now + self.config.tick / 2;
         self.cut_off_silent(now);
         if self.stage == Stage::Serving && self.whole_tick {
             self.check_quorum(now);
         }
         self.whole_tick = !self.whole_tick;
-        if self.stage == Stage::Serving {
-            for link in self.peers.at(At::Active) {
-                self.send(link, Packet::bare(PacketKind::Ping, self.proposed));
-            }
-        }
     }
 
     /// This leader comes late to its own ping: it was busy, or its machine stood still.

@@ -21,6 +21,7 @@ mod discovery;
 mod flow_control;
 mod handover;
 mod io;
+mod rounds;
 mod sync;
 
 #[cfg(test)]
@@ -28,6 +29,7 @@ mod tests;
 
 pub use catch_up::Pace;
 pub use io::{LeaderInput, LeaderOutput, ToLearner};
+pub use rounds::ConfirmedRound;
 
 use super::peers::{self, Peer, Peers};
 use super::quorum::Quorums;
@@ -38,6 +40,7 @@ use crate::peer::{Packet, PacketKind, Revalidation};
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant};
 use flow_control::FlowControl;
 use handover::HandOver;
+use rounds::Rounds;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -55,6 +58,8 @@ pub struct LeaderConfig {
     pub init_limit: u32,
     /// syncLimit, ticks.
     pub sync_limit: u32,
+    /// The time between two regular rounds of pings; at most half a tick.
+    pub ping_interval: Duration,
     /// Send every learner a snapshot (`forceSnapshotSync`).
     pub force_snapshot: bool,
     /// May learners be brought up from the log on disk (`snapshotSizeFactor` not negative)?
@@ -126,6 +131,7 @@ pub struct Leader {
     stage_ends: Instant,
     next_half_tick: Instant,
     whole_tick: bool,
+    rounds: Rounds,
     /// Something changed that may let proposals be committed.
     stale: bool,
     hand_over: Option<HandOver>,
@@ -173,6 +179,7 @@ impl Leader {
             stage_ends: now + limit,
             next_half_tick: now + half,
             whole_tick: false,
+            rounds: Rounds::default(),
             stale: false,
             hand_over: None,
             paused: None,

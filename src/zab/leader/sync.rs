@@ -135,6 +135,7 @@ impl Leader {
         let Some(peer) = self.peers.get_mut(link) else { return };
         let end = peer.synced_to;
         peer.stage = At::Synced;
+        peer.answers.record_newleader(self.rounds.upcoming());
         peer.holds(end, now);
         let acked = peer.acked;
         let first = self.outstanding.iter().find(|o| o.proposal.zxid > acked);
@@ -144,6 +145,7 @@ impl Leader {
         }
         if self.stage == Stage::Serving {
             self.up_to_date(link);
+            self.begin_regular_round(now);
             self.stale = true;
         } else {
             self.establish(now);
@@ -175,11 +177,14 @@ impl Leader {
         self.whole_tick = false;
         self.next_half_tick = now + self.config.tick / 2;
         self.out.push_back(LeaderOutput::Established { epoch: self.epoch });
+        self.confirm_establishment(now);
         let leads_on = self.activate_seen();
         for link in self.peers.at(At::Synced) {
             self.up_to_date(link);
         }
-        if !leads_on {
+        if leads_on {
+            self.begin_regular_round(now);
+        } else {
             self.step_down("the new configuration gives the leadership to another member");
         }
     }

@@ -23,8 +23,7 @@ impl Learner {
             PacketKind::CommitAndActivate => self.commit_and_activate(&packet),
             PacketKind::Inform | PacketKind::InformAndActivate => self.inform(packet),
             PacketKind::Ping => {
-                self.tell_committed();
-                self.out.push_back(LearnerOutput::WantTouches { zxid: packet.zxid });
+                self.handle_ping(&packet);
                 Ok(())
             }
             PacketKind::Revalidate => {

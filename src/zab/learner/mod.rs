@@ -17,6 +17,7 @@
 
 mod broadcast;
 mod io;
+mod pings;
 mod register;
 mod relay;
 mod sync;
@@ -32,9 +33,10 @@ pub use relay::RelayConfig;
 use super::types::{Promises, Proposal};
 use super::window::Window;
 use crate::config::quorum::Ensemble;
-use crate::limits::{LEARNER_HELD_BYTES, TOUCHES_A_STEP};
+use crate::limits::LEARNER_HELD_BYTES;
 use crate::peer::{Forwarded, Packet, PacketKind, Touch};
 use crate::types::{Id, Instant, ServerId, Zxid};
+use pings::Pings;
 use relay::Relay;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -98,6 +100,7 @@ pub struct Learner {
     stage: Stage,
     epoch: u32,
     heard: Instant,
+    pings: Pings,
     /// The last transaction that was appended, durable or not.
     last: Zxid,
     window: Window,
@@ -125,6 +128,7 @@ impl Learner {
             stage: Stage::Registering,
             epoch: 0,
             heard: now,
+            pings: Pings::default(),
             last: *promises.last.get(),
             told: window.end(),
             promises,
@@ -273,16 +277,6 @@ impl Learner {
             self.tell_committed();
         }
         self.out.pop_front()
-    }
-
-    /// Answers a ping: sessions that were heard of since the last one, in as many packets as they take.
-    pub fn pong(&mut self, zxid: Zxid, touches: &[Touch]) {
-        let all = self.relay.as_mut().map(|relay| relay.add_touches(touches));
-        let all = all.as_deref().unwrap_or(touches);
-        let (first, rest) = all.split_at(all.len().min(TOUCHES_A_STEP));
-        for some in std::iter::once(first).chain(rest.chunks(TOUCHES_A_STEP)) {
-            self.send(Packet::with(PacketKind::Ping, zxid, Touch::encode_list(some)));
-        }
     }
 
     /// Forwards a client's request.

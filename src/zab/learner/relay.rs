@@ -14,7 +14,9 @@
 use super::{Learner, LearnerOutput, Stage};
 use crate::limits::{LEADER_LINKS, RELAY_TOUCHES};
 use crate::peer::payload::{PROTOCOL, encode_number};
-use crate::peer::{Activation, Forwarded, LearnerInfo, Packet, PacketKind, Revalidation, Touch};
+use crate::peer::{
+    Activation, Forwarded, LearnerInfo, Packet, PacketKind, Ping, Pong, Revalidation, Round, Touch,
+};
 use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid};
 use crate::zab::choice::{Choice, choose, choose_by_log, stream};
 use crate::zab::leader::ToLearner;
@@ -51,6 +53,8 @@ pub(super) struct Relay {
     /// Sessions that observers heard of since the leader was told last.
     touches: BTreeMap<SessionId, i32>,
     next_ping: Instant,
+    /// The last round of this relay's own pings.
+    round: Round,
 }
 
 impl Relay {
@@ -62,6 +66,7 @@ impl Relay {
             renewals: BTreeMap::new(),
             touches: BTreeMap::new(),
             next_ping: now,
+            round: Round::NEWLEADER,
         }
     }
 
@@ -166,7 +171,7 @@ impl Learner {
         let done = match stage {
             At::Fresh => self.observer_introduced(link, &packet),
             At::Asked => self.observer_registered(link, &packet, now),
-            At::Syncing => self.observer_synced(link, &packet),
+            At::Syncing => self.observer_synced(link, &packet, now),
             At::Active => self.observer_asks(link, packet),
             At::Introduced | At::Waiting | At::Finding | At::Synced => {
                 Err(format!("{:?} before it was asked for anything", packet.kind))
@@ -272,19 +277,25 @@ impl Learner {
     }
 
     /// The acknowledgement of NEWLEADER: it may serve.
-    fn observer_synced(&mut self, link: LinkId, packet: &Packet) -> Result<(), String> {
+    fn observer_synced(&mut self, link: LinkId, packet: &Packet, now: Instant) -> Result<(), String> {
         if packet.kind != PacketKind::Ack || packet.zxid != Zxid::new(self.epoch, 0) {
             return Err(format!("{:?} {} instead of the ACK of NEWLEADER", packet.kind, packet.zxid));
         }
+        let needs = self.next_answer();
         if let Some(peer) = self.relay.as_mut().and_then(|relay| relay.peers.get_mut(link)) {
             peer.stage = At::Active;
+            peer.answers.record_newleader(needs);
         }
         self.tell(link, Packet::bare(PacketKind::UpToDate, Zxid(-1)));
+        if self.has_native_leader() {
+            self.ping_observers(now);
+        }
         Ok(())
     }
 
     /// What an observer says in service: most of it is the leader's to hear.
     fn observer_asks(&mut self, link: LinkId, packet: Packet) -> Result<(), String> {
+        let needs = self.next_answer();
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let data = packet.data.clone().unwrap_or_default();
         match packet.kind {
@@ -293,6 +304,10 @@ impl Learner {
             PacketKind::Ping => {
                 let touches = Touch::decode_list(&data).map_err(|e| e.to_string())?;
                 relay.heard_of(&touches);
+                let pong = Pong::from_zxid(packet.zxid);
+                if let Some(peer) = relay.peers.get_mut(link).filter(|_| pong.round <= relay.round) {
+                    peer.answers.record(pong, needs);
+                }
             }
             PacketKind::Revalidate => {
                 let touch = Touch::decode(&data).map_err(|e| e.to_string())?;
@@ -336,19 +351,55 @@ impl Learner {
 
     /// Pings, and gives up observers that are silent.
     pub(super) fn relay_timeout(&mut self, now: Instant) {
-        let (tick, end) = (self.config.tick, self.window.end());
+        let tick = self.config.tick;
         let limit =
             |stage| tick * if stage == At::Active { self.config.sync_limit } else { self.config.init_limit };
         let Some(relay) = self.relay.as_mut().filter(|relay| now >= relay.next_ping) else { return };
-        relay.next_ping = now + tick / 2;
         let silent = |p: &Peer| p.stage != At::Finding && now.since(p.heard) >= limit(p.stage);
         let gone: Vec<LinkId> = relay.peers.iter().filter(|(_, p)| silent(p)).map(|(link, _)| link).collect();
         for link in gone {
             self.hang_up(link, "it is silent");
         }
-        let active = self.relay.iter().flat_map(|relay| relay.peers.at(At::Active)).collect::<Vec<_>>();
-        for link in active {
-            self.tell(link, Packet::bare(PacketKind::Ping, end));
+        self.ping_observers(now);
+    }
+
+    /// The lowest round of the leader that this follower has not answered yet.
+    fn next_answer(&self) -> Round {
+        self.pings.last.map_or(Round::NEWLEADER, |ping| ping.round).next()
+    }
+
+    /// Passes on what a ping of the leader proves. Observers are pinged at about the rate of the regular rounds.
+    pub(super) fn relay_ping(&mut self, ping: Ping, now: Instant) {
+        let Some(relay) = &mut self.relay else { return };
+        if let Some(vouched) = ping.vouched {
+            for (_, peer) in relay.peers.iter_mut() {
+                peer.answers.confirm(vouched);
+            }
+        }
+        // The timer runs for two intervals, so this is half an interval after the last ping. A timer that is further
+        // away was set before the leader's interval was known.
+        let left = relay.next_ping.since(now);
+        if left <= ping.interval * 3 / 2 || left > ping.interval * 2 {
+            relay.next_ping = now;
+            self.relay_timeout(now);
+        }
+    }
+
+    /// Under any other leader than Oxkeeper these are ZooKeeper's pings, which promise nothing.
+    fn ping_observers(&mut self, now: Instant) {
+        let Some(relay) = &mut self.relay else { return };
+        // While the leader's own pings wait behind a large proposal, the timer shows that this relay is alive.
+        let interval = self.pings.last.map(|ping| ping.interval * 2);
+        relay.next_ping = now + interval.unwrap_or(self.config.tick / 2);
+        relay.round = relay.round.next();
+        for (link, peer) in relay.peers.active() {
+            let packet = match interval {
+                Some(interval) => {
+                    Ping { round: relay.round, interval, vouched: peer.answers.vouched() }.to_packet()
+                }
+                None => Packet::bare(PacketKind::Ping, self.window.end()),
+            };
+            self.out.push_back(LearnerOutput::ToObserver { link, item: ToLearner::Packet(packet) });
         }
     }
 

@@ -9,7 +9,7 @@
 use super::{Learner, LearnerOutput, Stage};
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
-use crate::peer::{Packet, PacketKind};
+use crate::peer::{Packet, PacketKind, Round};
 use crate::types::{Instant, Zxid, invariant, mutant};
 use crate::zab::types::Proposal;
 use crate::zab::window::Window;
@@ -126,6 +126,7 @@ impl Learner {
             && *self.promises.last.get() >= end
         {
             self.heard = now;
+            self.pings.record_answer(Round::NEWLEADER, now);
             self.stage = Stage::Waiting;
             self.send(Packet::bare(PacketKind::Ack, Zxid::new(self.epoch, 0)));
             self.acknowledge();

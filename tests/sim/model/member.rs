@@ -199,6 +199,7 @@ impl Member {
                     tick: TICK,
                     init_limit: 10,
                     sync_limit: 5,
+                    ping_interval: TICK / 2,
                     force_snapshot: false,
                     from_log: true,
                     max_snap_syncs: 10,

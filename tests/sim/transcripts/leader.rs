@@ -70,6 +70,7 @@ impl Leads {
             tick: Duration::from_millis(1000),
             init_limit: 10,
             sync_limit: 5,
+            ping_interval: Duration::from_millis(500),
             force_snapshot: false,
             from_log: true,
             max_snap_syncs: 10,

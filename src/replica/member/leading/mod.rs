@@ -442,6 +442,7 @@ fn leader_config(cx: &Context) -> LeaderConfig {
         tick: config.tick,
         init_limit: config.init_limit,
         sync_limit: config.sync_limit,
+        ping_interval: config.ping_interval.min(config.tick / 2),
         force_snapshot: config.force_snapshot,
         from_log: config.snapshot_size_factor >= 0.0,
         max_snap_syncs: config.max_snap_syncs,

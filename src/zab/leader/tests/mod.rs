@@ -67,6 +67,7 @@ impl Rig {
             tick: TICK,
             init_limit: 10,
             sync_limit: 5,
+            ping_interval: TICK / 2,
             force_snapshot: false,
             from_log: true,
             max_snap_syncs: 1,

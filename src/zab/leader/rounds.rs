@@ -1,0 +1,159 @@
+//! Numbered rounds of pings, by which a leader confirms that it still leads.
+//!
+//! A follower answers pings only while it follows, and a new leader needs a quorum that has left the old one. So once a
+//! quorum has answered a round, no other leader was established before that round was sent. Rounds begin at regular
+//! intervals, and on request. [`crate::zab::answers`] explains how learners get to know the result.
+
+use super::peers::{Peer, Stage as At};
+use super::{Leader, Stage};
+use crate::peer::{Ping, Pong, Round};
+use crate::types::{Instant, LinkId, ServerId};
+use std::collections::{BTreeSet, VecDeque};
+
+/// A round that a quorum of every configuration that counts has answered.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ConfirmedRound {
+    pub round: Round,
+    /// When the round began. Its pings left at this time or later.
+    pub sent: Instant,
+}
+
+/// The state of the rounds that were requested. At most one of them is in flight.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Extra {
+    #[default]
+    Idle,
+    InFlight(Round),
+    /// Another round begins as soon as this one is confirmed.
+    Queued(Round),
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Rounds {
+    /// The last round that has begun.
+    last: Round,
+    /// The rounds after the confirmed one, and when each began. A leader without a quorum steps down, which bounds them.
+    unconfirmed: VecDeque<(Round, Instant)>,
+    confirmed: Option<ConfirmedRound>,
+    extra: Extra,
+    /// When the next regular round is due.
+    pub next_regular: Instant,
+}
+
+impl Rounds {
+    /// The first round that has not begun yet.
+    pub fn upcoming(&self) -> Round {
+        self.last.next()
+    }
+}
+
+impl Leader {
+    /// Asks for a round that begins no earlier than this call, and returns its number.
+    ///
+    /// It begins at once, unless a requested round is in flight. In that case all callers share the next one.
+    pub fn request_round(&mut self, now: Instant) -> Round {
+        let round = self.rounds.upcoming();
+        match self.rounds.extra {
+            _ if self.stage != Stage::Serving => {}
+            Extra::Idle => {
+                self.rounds.extra = Extra::InFlight(round);
+                self.begin_round(now, |peer| !peer.observer);
+            }
+            Extra::InFlight(current) | Extra::Queued(current) => self.rounds.extra = Extra::Queued(current),
+        }
+        round
+    }
+
+    /// The last round that a quorum has answered. It is [`Round::NEWLEADER`] when the leader begins to serve.
+    pub fn confirmed_round(&self) -> Option<ConfirmedRound> {
+        self.rounds.confirmed
+    }
+
+    /// A time at or after which each member of a quorum still followed this leader. `None` until it is established.
+    pub fn confirmed(&self) -> Option<Instant> {
+        self.rounds.confirmed.map(|confirmed| confirmed.sent)
+    }
+
+    /// The acknowledgements of NEWLEADER are the first confirmation. Each was sent after its learner's stream began.
+    pub(super) fn confirm_establishment(&mut self, now: Instant) {
+        let followers = self.peers.iter().filter(|(_, peer)| peer.stage >= At::Synced && !peer.observer);
+        let sent = followers.map(|(_, peer)| peer.begun).min().unwrap_or(now);
+        self.rounds.confirmed = Some(ConfirmedRound { round: Round::NEWLEADER, sent });
+    }
+
+    /// Pings all learners that serve.
+    pub(super) fn begin_regular_round(&mut self, now: Instant) {
+        self.rounds.next_regular = now + self.config.ping_interval;
+        self.begin_round(now, |_| true);
+    }
+
+    fn begin_round(&mut self, now: Instant, includes: fn(&Peer) -> bool) {
+        let round = self.rounds.upcoming();
+        self.rounds.last = round;
+        self.rounds.unconfirmed.push_back((round, now));
+        if let Extra::Queued(_) = self.rounds.extra {
+            // This is the round that the waiting callers were promised.
+            self.rounds.extra = Extra::InFlight(round);
+        }
+        let links: Vec<LinkId> =
+            self.peers.active().filter(|(_, peer)| includes(peer)).map(|(link, _)| link).collect();
+        for link in links {
+            self.ping(link);
+        }
+        // The leader may be a quorum by itself.
+        self.count_answers(now);
+    }
+
+    fn ping(&mut self, link: LinkId) {
+        let vouched = self.peers.get(link).and_then(|peer| peer.answers.vouched());
+        let ping = Ping { round: self.rounds.last, interval: self.config.ping_interval, vouched };
+        self.send(link, ping.to_packet());
+    }
+
+    pub(super) fn handle_pong(&mut self, link: LinkId, pong: Pong, now: Instant) {
+        let Some(peer) = self.peers.get_mut(link).filter(|_| pong.round <= self.rounds.last) else { return };
+        peer.answers.record(pong, self.rounds.upcoming());
+        if self.rounds.confirmed.is_some_and(|confirmed| confirmed.round < pong.round) {
+            self.count_answers(now);
+        }
+    }
+
+    fn count_answers(&mut self, now: Instant) {
+        let Some(answered) = self.answered_by_quorum() else { return };
+        let count = self.rounds.unconfirmed.partition_point(|(round, _)| *round <= answered);
+        let Some((round, sent)) = self.rounds.unconfirmed.drain(..count).next_back() else { return };
+        self.rounds.confirmed = Some(ConfirmedRound { round, sent });
+        self.stale = true;
+
+        // A learner that has just joined needs its first confirmation before it answers clients.
+        let mut newcomers = Vec::new();
+        for (link, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.stage == At::Active) {
+            if peer.answers.confirm(round) {
+                newcomers.push(link);
+            }
+        }
+        for link in newcomers {
+            self.ping(link);
+        }
+
+        match self.rounds.extra {
+            Extra::InFlight(extra) if extra <= round => self.rounds.extra = Extra::Idle,
+            Extra::Queued(extra) if extra <= round => self.begin_round(now, |peer| !peer.observer),
+            _ => {}
+        }
+    }
+
+    /// The highest round that a quorum has answered. An answer to a round also stands for all earlier ones.
+    fn answered_by_quorum(&self) -> Option<Round> {
+        let followers = self.peers.active().filter(|(_, peer)| !peer.observer);
+        let mut answers: Vec<(Round, ServerId)> =
+            followers.map(|(_, peer)| (peer.answers.round(), peer.server)).collect();
+        answers.push((self.rounds.last, self.config.me));
+        answers.sort_unstable_by(|a, b| b.cmp(a));
+        let mut have = BTreeSet::new();
+        answers.into_iter().find_map(|(round, server)| {
+            have.insert(server);
+            self.quorums.holds(&have).then_some(round)
+        })
+    }
+}
