@@ -8,7 +8,7 @@
 use crate::faults::{Fault, What};
 use crate::heap::{MS, SECOND, Time};
 use crate::last_copy::{run_each, scripted};
-use crate::plan::Plan;
+use crate::plan::{Disruption, Plan};
 
 /// Clients that always have several requests in flight, on a network and disks that allow a quick election.
 fn busy(plan: &mut Plan, faults: Vec<Fault>) {
@@ -17,12 +17,12 @@ fn busy(plan: &mut Plan, faults: Vec<Fault>) {
     shape.way = MS;
     shape.sync = 2 * MS;
     shape.depth = 6;
-    shape.think = 8 * MS;
+    shape.think = 12 * MS;
     shape.window = 5000;
     shape.read_only = false;
     shape.silent_address = None;
     shape.epoch_end = None;
-    plan.length = 12 * SECOND;
+    plan.length = 11 * SECOND;
 }
 
 fn at_ms(at: Time, lasts: Time, what: What) -> Fault {
@@ -37,10 +37,10 @@ pub fn changes_of_leader(plan: &mut Plan) {
         at_ms(8000, 1000, What::CrashLeader),
     ];
     busy(plan, faults);
-    plan.shape.epoch_end = Some(700);
+    plan.shape.epoch_end = Some(500);
     // The upgrade of a local session is not submitted again.
     plan.shape.local = false;
-    plan.keeps_connections = true;
+    plan.clients_notice = Disruption::Nothing;
 }
 
 /// Each member in turn is cut off with a follower, and then loses its connections. If it leads, the two have logged
@@ -58,16 +58,22 @@ pub fn minority_with_longer_log(plan: &mut Plan) {
     }
     busy(plan, faults);
     plan.shape.voters = 5;
+    plan.clients_notice = Disruption::Disconnects;
 }
 
-/// A leader admits long multis in many steps, so that forwarded requests wait there, while followers lose their
-/// connections to it and return.
+/// The leader keeps forwarded requests waiting, for a transfer to a slow follower that then fails. Meanwhile the other
+/// follower loses its connection to the leader and returns.
 pub fn followers_rejoin(plan: &mut Plan) {
-    let faults = (0..40).map(|n| at_ms(2000 + 200 * n, 0, What::Reset { who: n as usize % 3 })).collect();
+    let mut faults = Vec::new();
+    for slow in 0..3 {
+        let at = 1500 + 1500 * slow as Time;
+        faults.push(at_ms(at, 500, What::Stall { who: slow, extra: 500 * MS }));
+        faults.push(at_ms(at + 50, 0, What::Transfer { to: Some(slow) }));
+        faults.push(at_ms(at + 100, 0, What::Reset { who: 1 - slow.min(1) }));
+        faults.push(at_ms(at + 400, 0, What::Reset { who: slow }));
+    }
     busy(plan, faults);
     plan.shape.voters = 3;
-    plan.shape.small_steps = true;
-    plan.shape.think = 2 * MS;
 }
 
 /// Clients leave a member that is cut off and still has their writes. Then the leader changes, and the member returns.

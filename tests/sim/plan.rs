@@ -171,8 +171,7 @@ pub struct Plan {
     pub starts: Vec<Time>,
     /// For how long a running member may be without service, in runs whose faults allow such a bound.
     pub longest_outage: Option<Time>,
-    /// Whether a running member must not close any connection that is in use.
-    pub keeps_connections: bool,
+    pub clients_notice: Disruption,
     /// Is the trace printed?
     pub print: bool,
     /// The only checker that is on.
@@ -200,7 +199,7 @@ impl Plan {
             faults: None,
             starts: Vec::new(),
             longest_outage: None,
-            keeps_connections: false,
+            clients_notice: Disruption::Timeouts,
             print: false,
             only: None,
             off: BTreeSet::new(),
@@ -213,4 +212,14 @@ impl Plan {
         let draw = || crate::faults::draw(self.seed, &self.shape, 5 * SECOND, self.length);
         self.faults.clone().unwrap_or_else(draw)
     }
+}
+
+/// The worst that the clients of a running member may notice of a run's faults.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Disruption {
+    Nothing,
+    /// The member closes their connections.
+    Disconnects,
+    /// They wait for the member until they give up.
+    Timeouts,
 }

@@ -89,6 +89,8 @@ fn the_last_zxid_of_an_epoch_is_not_handed_out() {
     w.node.forwarded(LINK, forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]), vec![], w.now);
     assert!(made(&mut w).is_empty());
     assert_eq!(w.node.step_down(), Some(CannotPropose::EpochExhausted));
+    assert_eq!(conn.in_flight(), 1, "it waits for the next leader");
+    w.node.look(w.now);
     assert_eq!(conn.in_flight(), 0);
 }
 

@@ -14,6 +14,7 @@ use crate::check::Seen;
 use crate::heap::{MS, Time};
 use crate::history;
 use crate::net::{Port, Who};
+use crate::plan::Disruption;
 use bytes::BytesMut;
 use oxkeeper::config::quorum::Ensemble;
 use oxkeeper::disk::Disk;
@@ -292,7 +293,7 @@ impl World {
             config.record_commits = true;
         }
         config.pace = self.plan.pace;
-        if self.plan.seed % 13 == 12 && !self.plan.keeps_connections {
+        if self.plan.seed % 13 == 12 && self.plan.clients_notice > Disruption::Nothing {
             config.hold = Duration::ZERO;
         }
         if self.plan.shape.second_site {

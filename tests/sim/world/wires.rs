@@ -11,6 +11,7 @@ use crate::check::{Seen, View};
 use crate::clients::Phase;
 use crate::heap::{MS, Time};
 use crate::net::{Who, exponential};
+use crate::plan::Disruption;
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::{ConnectResponse, ReplyHeader, WatcherEvent, xid};
 use oxkeeper::replica::member::MemberInput;
@@ -68,7 +69,7 @@ impl World {
         self.heap.at(next, Event::Client { number });
         match c.phase {
             Phase::Away => self.dial_member(number),
-            _ if c.is_left_alone(now) => self.leave(number),
+            _ if c.is_left_alone(now) => self.time_out(number),
             Phase::Connecting => {}
             Phase::There if c.reads_only && (now > c.peek_until || !c.peeks) => self.leave(number),
             Phase::There => {
@@ -110,6 +111,18 @@ impl World {
         w.last[0] = (self.heap.now() + way).max(w.last[0]);
         let at = w.last[0];
         self.heap.at(at, Event::Frame { wire, body: Some(body) });
+    }
+
+    fn time_out(&mut self, number: usize) {
+        let client = &self.clients[number];
+        let is_running = self.wires.get(&client.wire).is_some_and(|w| self.alive(w.who, w.life));
+        assert!(
+            !is_running || self.plan.clients_notice == Disruption::Timeouts,
+            "I15: {} leaves client {number} waiting for {:?}",
+            id(client.at),
+            client.sent.front()
+        );
+        self.leave(number);
     }
 
     /// A client gives its connection up. The member may not hear of it for ever.
@@ -256,7 +269,7 @@ impl World {
             && client.phase == Phase::There
             && client.sent.iter().all(|sent| sent.ask != crate::clients::Ask::Close);
         assert!(
-            !(self.plan.keeps_connections && is_in_use),
+            !is_in_use || self.plan.clients_notice >= Disruption::Disconnects,
             "I15: {} closes the connection of client {}",
             id(client.at),
             client.number

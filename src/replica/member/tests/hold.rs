@@ -103,6 +103,7 @@ fn a_follower_that_returns_to_its_leader_still_owns_its_sessions() {
     assert_eq!(cluster.create(&mut client, "/a"), None);
     cluster.cut_off(&[]);
     assert_eq!(cluster.elect(), leader);
+    cluster.pass(10);
     assert_eq!(received(&client), [(1, 0)]);
 }
 
