@@ -66,7 +66,25 @@ pub const FINISH_MS: u64 = 4000;
 /// Then: how long connections may take to send their last replies, ms.
 pub const FLUSH_MS: u64 = 1500;
 
-/// The process has ended this long after SIGTERM whatever hangs, ms.
+/// A stopping member with fewer connections closes them all at once: the other members do not notice so few.
+pub const DRAIN_MIN_CONNECTIONS: usize = 32;
+
+/// Time between two connections that a stopping member closes, unless `shutdownDrainMs` demands less, ms. The other members
+/// need a fraction of it for a TLS handshake and a Kerberos authentication.
+pub const DRAIN_INTERVAL_MS: u64 = 2;
+
+/// How long a stopping member waits for a connection to have no request in flight, ms. A client that pipelines may never
+/// get there.
+pub const DRAIN_BUSY_MS: u64 = 250;
+
+/// How often a stopping member looks for connections to close, ms.
+pub const DRAIN_STEP_MS: u64 = 2;
+
+/// The largest `shutdownDrainMs`. Together with [`LAST_RESORT_MS`] it stays below the 15 s for which `zkServer.sh stop`
+/// waits, and below the units' `TimeoutStopSec`.
+pub const DRAIN_MAX_MS: u64 = 5000;
+
+/// The process has ended this long after SIGTERM whatever hangs, ms. A member that drains has `shutdownDrainMs` more.
 pub const LAST_RESORT_MS: u64 = 9000;
 
 /// A service manager's watchdog is fed this many times in its time: two may be late.

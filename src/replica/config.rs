@@ -11,7 +11,7 @@ use crate::config::Settings;
 use crate::limits::{AUDIT_DIGEST_IDENTITIES, EVENTS_AT_ONCE, IDENTITIES, PARTS_AT_ONCE};
 use crate::proto::ErrorCodes;
 use crate::tree::TreeConfig;
-use crate::types::{ServerId, Zxid, mutant};
+use crate::types::{ServerId, mutant};
 use std::time::Duration;
 
 /// Settings of a replica, resolved.
@@ -21,7 +21,7 @@ pub struct ReplicaConfig {
     pub server_id: u8,
     /// tickTime.
     pub tick: Duration,
-    /// The counter before which a leader steps down: [`Zxid::EPOCH_END`]. Simulated epochs end earlier.
+    /// The counter before which a leader steps down: `leader.epochEnd`, by default the end of its range.
     pub epoch_end: u32,
     /// Smallest session time-out, ms.
     pub min_session_timeout: i32,
@@ -98,7 +98,7 @@ impl ReplicaConfig {
         ReplicaConfig {
             server_id: 1,
             tick: Duration::from_millis(tick),
-            epoch_end: Zxid::EPOCH_END,
+            epoch_end: s.quorum.epoch_end,
             min_session_timeout: s.session.min_session_timeout,
             max_session_timeout: s.session.max_session_timeout,
             max_request: s.limits.jute_maxbuffer,

@@ -165,7 +165,7 @@ fn conclude(
             Err(failure) => &failure.text,
         });
     }
-    running.stop();
+    running.stop(if result.is_ok() { stop::StopCause::Signal } else { stop::StopCause::Failure });
     runtime.shutdown_background();
     match &result {
         Ok(()) => info!("ended"),

@@ -166,9 +166,9 @@ fn the_unit_says_what_the_server_does() {
     assert!(!unit.contains_key("PrivateUsers"), "it fails where user.max_user_namespaces is 0");
     let seconds = |key: &str| unit[key].parse::<u64>().expect(key);
     // The core wakes once a second even when there is nothing to do; two signs of life may be lost.
-    assert!(
-        seconds("WatchdogSec") >= 6 && seconds("TimeoutStopSec") * 1000 > oxkeeper::limits::LAST_RESORT_MS
-    );
+    assert!(seconds("WatchdogSec") >= 6);
+    let longest_stop_ms = oxkeeper::limits::DRAIN_MAX_MS + oxkeeper::limits::LAST_RESORT_MS;
+    assert!(seconds("TimeoutStopSec") * 1000 > longest_stop_ms);
     let config = fs::read_to_string(root().join("../packaging/etc/zoo.cfg")).expect("zoo.cfg");
     for (key, directory) in [
         ("StateDirectory", "dataDir=/var/lib/"),

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::super::parsed_values::ParsedValues;
 use super::super::quorum::{Ensemble, MemberKind};
@@ -58,6 +59,10 @@ pub struct Quorum {
     pub election_hold_ms: u32,
     /// `emptyMemberWait`, milliseconds; `None` is `initLimit` ticks.
     pub empty_member_wait: Option<u32>,
+    /// `shutdownDrainMs`.
+    pub shutdown_drain: Duration,
+    /// `leader.epochEnd`.
+    pub epoch_end: u32,
     /// `leader.maxConcurrentSnapSyncs`.
     pub max_concurrent_snap_syncs: u32,
     /// `leader.maxConcurrentDiffSyncs`.
@@ -162,6 +167,8 @@ impl Quorum {
             max_time_to_wait_for_epoch: u32::try_from(given.int("leader.maxTimeToWaitForEpoch")).ok(),
             election_hold_ms: u32::try_from(given.int("electionHoldMs")).unwrap_or(0),
             empty_member_wait: u32::try_from(given.int("emptyMemberWait")).ok(),
+            shutdown_drain: Duration::from_millis(given.number("shutdownDrainMs").into()),
+            epoch_end: given.number("leader.epochEnd"),
             max_concurrent_snap_syncs: given.number("leader.maxConcurrentSnapSyncs"),
             max_concurrent_diff_syncs: given.number("leader.maxConcurrentDiffSyncs"),
             leader_serves: given.flag("leaderServes"),

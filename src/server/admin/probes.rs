@@ -3,7 +3,7 @@
 //! | path | 200 | 503 |
 //! |---|---|---|
 //! | `/livez` | the process runs | it has stopped serving for good |
-//! | `/readyz` | clients are served, reads and writes | not yet, not any more, or read-only |
+//! | `/readyz` | clients are served, reads and writes | not yet, about to stop, not any more, or read-only |
 //! | `/leaderz` | as `/readyz`, and this server leads or is alone | it does not lead |
 //!
 //! # Invariants
@@ -16,7 +16,7 @@ use crate::types::ServerRole;
 
 /// The answer, if `path` is a probe's.
 pub fn probe(path: &str, front: &Front) -> Option<Reply> {
-    let mode = front.serving().map(|_| {
+    let mode = front.serving().filter(|_| !front.is_draining()).map(|_| {
         front.ensemble_status().map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
     });
     let (well, word) = match path {

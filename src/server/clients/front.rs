@@ -57,6 +57,8 @@ pub struct Serving {
 pub struct Front {
     serving: OnceLock<Serving>,
     stopped: AtomicBool,
+    /// The server is about to stop: it serves the connections that it has, and refuses new sessions.
+    draining: AtomicBool,
     /// The audit log cannot be written, and there is no service without.
     suspended: AtomicBool,
     /// The database is being replaced.
@@ -118,6 +120,7 @@ impl Front {
         Front {
             serving: OnceLock::new(),
             stopped: AtomicBool::new(false),
+            draining: AtomicBool::new(false),
             suspended: AtomicBool::new(false),
             restoring: AtomicBool::new(false),
             audit: None,
@@ -214,6 +217,15 @@ impl Front {
     /// From now on nothing is served any more.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
+    }
+
+    /// From now on connect requests are refused, and the server reports that it is not ready.
+    pub fn begin_draining(&self) {
+        self.draining.store(true, Ordering::Release);
+    }
+
+    pub fn is_draining(&self) -> bool {
+        self.draining.load(Ordering::Acquire)
     }
 
     /// The audit log, where there is one.

@@ -22,6 +22,7 @@
 //! | [`disk_thread`] | the log and all else that is written for the core |
 //! | [`snapshots`] | the snapshot thread |
 //! | [`snapshot_service`], [`restore`] | snapshots on demand, out and in: what can be asked, and who does it |
+//! | `drain` | a stopping member closes its client connections gradually |
 //! | [`dispose`] | large memory is freed on another thread |
 //! | [`queue`] | what lies between threads |
 //! | [`throttle`] | the request throttle |
@@ -38,6 +39,7 @@ mod batch_timing;
 pub mod core_loop;
 pub mod disk_thread;
 pub mod dispose;
+mod drain;
 pub mod executor;
 mod log_activity;
 pub mod message;

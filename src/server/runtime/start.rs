@@ -313,7 +313,19 @@ impl Starting {
         );
         tasks.extend(announce(&settings, &front, audit.as_ref())?);
         let trail = audit.map(|audit| Arc::clone(audit.trail()));
-        Ok(Running { front, tasks, inbox, log: disk, snapshots, ending, threads, trail, auth: None })
+        let drain_limit = settings.quorum.shutdown_drain;
+        Ok(Running {
+            front,
+            tasks,
+            inbox,
+            log: disk,
+            snapshots,
+            ending,
+            threads,
+            trail,
+            auth: None,
+            drain_limit,
+        })
     }
 
     /// What the node tells, as metrics, audit and log.

@@ -258,7 +258,7 @@ impl Service for Front {
     }
 
     fn is_serving(&self) -> bool {
-        self.serving().is_some()
+        self.serving().is_some() && !self.is_draining()
     }
 
     fn connect(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> Verdict {
