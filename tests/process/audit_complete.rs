@@ -228,6 +228,9 @@ fn a_member_records_the_writes_whose_result_it_never_learns() {
     let mut group = audited_ensemble(Kind::Oxkeeper, false).expect("an ensemble");
     let leader = group.leader(SETTLE).expect("a leader");
     let follower = group.follower().expect("a follower");
+    // With the third member the follower would elect a new leader, and submit the write again.
+    let third = group.ids().into_iter().find(|id| ![leader, follower].contains(id)).expect("three members");
+    group.member(third).kill();
     let mut wire = Wire::connect(group.member(follower).port(), 60_000).expect("a session");
     login(&mut wire, "bob:password");
     expect(&mut wire, OpCode::Create, &plain("/answered", 0), Code::Ok);
