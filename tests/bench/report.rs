@@ -148,6 +148,8 @@ impl Line {
     pub fn excess(&self) -> Option<f64> {
         match self.row.judge {
             Judge::Ratio(t) => Some(self.ratio()? / t),
+            // Nothing is a multiple of zero, so each unit counts as one more time the target.
+            Judge::Absolute(0.0) => Some(1.0 + self.oxkeeper?),
             Judge::Absolute(t) => Some(self.oxkeeper? / t),
         }
     }
@@ -308,7 +310,8 @@ const NOTES: &str = "
 * Three servers: an ensemble on this one machine, all of it on loopback, data directories on one disk. CPU is that
   of the three processes together; sessions are spread over all of them, one writer and the open loop are on a follower.
   From a kill: a client that connects again at once, to whichever server takes it. Rejoin: from the start of a follower
-  that missed 2,000 sets until it follows.
+  that missed 2,000 sets until it follows. A silent leader is one that got SIGSTOP, with `tickTime=2000` and `syncLimit=10`.
+  Disconnects: of 100 idle sessions at the followers, those whose connection is closed when the leader is killed.
 * RSS per znode is resident memory with the tree minus that of an empty server, over the leaves alone.
 * Start to READY: from the start of the process until it tells systemd so. A scrape is what Prometheus asks for, packed, on a
   connection of its own; its CPU is the server's.

@@ -132,6 +132,8 @@ pub const ROWS: &[Row] = &[
     trio("3-open", "three servers: set 100 B at 500/s, p99", "µs", Judge::Ratio(1.0 / 2.0)),
     trio("3-kill", "three servers: leader's kill -9 to the next write", "ms", Judge::Absolute(150.0)),
     trio("3-handover", "three servers: leader's SIGTERM, longest gap", "ms", Judge::Absolute(50.0)),
+    trio("3-silent", "three servers: silent leader to the next write", "ms", Judge::Absolute(2000.0)),
+    trio("3-closed", "three servers: disconnects per election, of 100", "clients", Judge::Absolute(0.0)),
     trio("3-rejoin", "three servers: rejoin with the large tree", "s", Judge::Ratio(1.0 / 4.0)),
 ];
 

@@ -196,9 +196,18 @@ impl Trio {
 
     /// Asks a member to end; does not wait.
     pub fn terminate(&mut self, n: usize) -> io::Result<()> {
+        self.signal(n, Signal::TERM)
+    }
+
+    /// Stops a member's process. Its connections stay open, and nothing more arrives on them.
+    pub fn silence(&mut self, n: usize) -> io::Result<()> {
+        self.signal(n, Signal::STOP)
+    }
+
+    fn signal(&mut self, n: usize, signal: Signal) -> io::Result<()> {
         let pid = self.member(n)?.child.as_ref().and_then(|c| i32::try_from(c.id()).ok());
         if let Some(pid) = pid.and_then(Pid::from_raw) {
-            kill_process(pid, Signal::TERM)?;
+            kill_process(pid, signal)?;
         }
         Ok(())
     }

@@ -53,6 +53,12 @@ pub fn run(
     if wanted("3-handover") {
         results.push(("3-handover", moves::hand_overs(&mut Trio::start(programs, kind, None)?)?));
     }
+    if wanted("3-silent") {
+        results.push(("3-silent", moves::silences(&mut Trio::start(programs, kind, None)?)?));
+    }
+    if wanted("3-closed") {
+        results.push(("3-closed", moves::disconnects(&mut Trio::start(programs, kind, None)?)?));
+    }
     if wanted("3-rejoin") {
         let seed = crate::tree::write_seed(&programs.base, pace.leaves)?;
         results.push(("3-rejoin", moves::rejoin(&mut Trio::start(programs, kind, Some(&seed))?)?));

@@ -11,11 +11,15 @@ use std::time::{Duration, Instant};
 
 use super::members::Trio;
 use crate::rows::Seen;
-use crate::session::SESSION_MS;
+use crate::session::{SESSION_MS, Session};
 use crate::wire::{self, Replies};
 
 /// How often the leader is killed, or leaves.
 const TIMES: usize = 7;
+/// How often the leader goes silent. Java's server takes `syncLimit` ticks to notice.
+const SILENCES: usize = 3;
+/// Idle sessions at the followers while the leader is killed.
+const BYSTANDERS: usize = 100;
 /// Sets that a follower misses before it comes back: more than a leader keeps in memory.
 const MISSED: usize = 2000;
 /// How long a try may take.
@@ -35,6 +39,51 @@ pub fn kills(trio: &mut Trio) -> io::Result<Seen> {
         trio.kill(leader)?;
         writer.until_acknowledged(killed)?;
         values.push(killed.elapsed().as_secs_f64() * 1e3);
+        trio.launch(leader)?;
+        trio.wait(leader)?;
+    }
+    Ok(Seen { values, ..Seen::default() })
+}
+
+/// From the leader's SIGSTOP to the next acknowledged write, milliseconds.
+pub fn silences(trio: &mut Trio) -> io::Result<Seen> {
+    let mut values = Vec::new();
+    for _ in 0..SILENCES {
+        let leader = trio.leader()?;
+        let mut writer = Writer::open(&others(trio, leader)?)?;
+        writer.set()?;
+        let silenced = Instant::now();
+        trio.silence(leader)?;
+        // The signal takes effect a moment later, and a write that slipped through would measure nothing.
+        std::thread::sleep(Duration::from_millis(50));
+        writer.until_acknowledged(silenced)?;
+        values.push(silenced.elapsed().as_secs_f64() * 1e3);
+        trio.kill(leader)?;
+        trio.launch(leader)?;
+        trio.wait(leader)?;
+    }
+    Ok(Seen { values, ..Seen::default() })
+}
+
+/// How many of the followers' connections do not survive the leader's kill -9.
+pub fn disconnects(trio: &mut Trio) -> io::Result<Seen> {
+    let mut values = Vec::new();
+    for _ in 0..TIMES {
+        let leader = trio.leader()?;
+        let followers = others(trio, leader)?;
+        let mut writer = Writer::open(&followers)?;
+        let sessions = followers.iter().cycle().take(BYSTANDERS).map(|at| Session::open_sized(*at, 4096));
+        let sessions = sessions.collect::<io::Result<Vec<_>>>()?;
+        trio.kill(leader)?;
+        writer.until_acknowledged(Instant::now())?;
+        let mut closed = 0;
+        for mut session in sessions {
+            match session.call(&wire::set("/gap", b"")) {
+                Ok(0) => session.close()?,
+                _ => closed += 1,
+            }
+        }
+        values.push(f64::from(closed));
         trio.launch(leader)?;
         trio.wait(leader)?;
     }
