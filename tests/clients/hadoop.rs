@@ -11,7 +11,7 @@
 //! * `make test` runs one way to log in, and has Java's notes on record; `make hadoop` (`OXKEEPER_CLIENTS=full`) runs
 //!   keytab and ticket cache, with and without TLS, on both.
 
-mod actor;
+mod elections;
 mod field;
 mod hbase;
 mod kafka;
@@ -29,7 +29,7 @@ use zkfc::Hdfs;
 use crate::clients::control::beside_java;
 use crate::clients::transcript::difference;
 use crate::need;
-use crate::support::{Kind, java};
+use crate::support::{Kind, actor, java};
 
 /// The way of `make test`, and the further ones.
 const WAYS: [Way; 4] = [

@@ -61,7 +61,9 @@ impl Tools {
         let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/hadoop");
         let mut javac = Command::new("javac");
         javac.args(["-nowarn", "-proc:none", "-cp", &tools.jars, "-d"]).arg(tools.classes.path());
-        javac.args(["Actor.java", "Zkfc.java", "Rm.java", "Base.java"].map(|name| sources.join(name)));
+        javac.args(
+            ["Actor.java", "Zkfc.java", "Rm.java", "Base.java", "Latch.java"].map(|name| sources.join(name)),
+        );
         match process::run(javac, None, LIMIT)? {
             (status, _) if status.success() => Ok(tools),
             (_, output) => panic!("the programs do not compile:\n{output}"),
@@ -100,6 +102,8 @@ impl<'a> Field<'a> {
         let lines = ["kerberos.removeHostFromPrincipal=true", "kerberos.removeRealmFromPrincipal=true"];
         let mut plan = Plan::of(&[kind; 3]).secured(Security::FULL);
         plan.lines = lines.map(str::to_owned).to_vec();
+        // An election on an overloaded machine may take longer than the default hold.
+        plan.lines.push("electionHoldMs=30000".to_owned());
         let mut group = Group::new(&plan)?;
         let mut secure = Vec::new();
         for id in group.ids() {
@@ -180,8 +184,13 @@ impl<'a> Field<'a> {
             java.arg(format!("-Dzookeeper.ssl.trustStore.location={}", pki.path("ca.pem").display()));
         }
         let realm = self.group.site.realm().expect("a realm");
-        java.args(realm.java_flags()).envs(realm.env_with(&self.caches[who]));
+        java.args(realm.java_flags()).envs(self.ticket_env(who));
         java
+    }
+
+    /// The environment of a program that uses the ticket cache of `who`.
+    pub fn ticket_env(&self, who: &str) -> Vec<(String, String)> {
+        self.group.site.realm().expect("a realm").env_with(&self.caches[who])
     }
 
     /// Starts one of the programs.

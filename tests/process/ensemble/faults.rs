@@ -134,24 +134,38 @@ fn slow_disks(plan: &Plan) {
 const SLOWLY: Duration = Duration::from_secs(2);
 
 /// Lets every sync of a process take [`SLOWLY`], until dropped.
-struct SlowDisk(Child);
+pub(super) struct SlowDisk(Child);
 
 impl SlowDisk {
-    fn trace(process: &[&str]) -> Command {
+    fn trace(process: &[&str], calls: &str, delay: Duration) -> Command {
         let mut command = Command::new("strace");
-        let slowly = format!("inject=fdatasync:delay_exit={}", SLOWLY.as_micros());
-        command.args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", &slowly]).args(process);
+        let slowly = format!("inject={calls}:delay_exit={}", delay.as_micros());
+        let traced = format!("trace={calls}");
+        command.args(["-f", "-qq", "-o", "/dev/null", "-e", &traced, "-e", &slowly]).args(process);
         command
     }
 
-    fn possible() -> Result<(), String> {
-        let tried = SlowDisk::trace(&["true"]).output().map_err(|e| format!("strace: {e}"))?;
+    pub(super) fn possible() -> Result<(), String> {
+        let tried =
+            SlowDisk::trace(&["true"], "fdatasync", SLOWLY).output().map_err(|e| format!("strace: {e}"))?;
         let said = || String::from_utf8_lossy(&tried.stderr).trim().to_owned();
         if tried.status.success() { Ok(()) } else { Err(said()) }
     }
 
     fn of(pid: u32) -> SlowDisk {
-        let child = SlowDisk::trace(&["-p", &pid.to_string()]).stdin(Stdio::null()).spawn().expect("strace");
+        SlowDisk::attach(pid, "fdatasync", SLOWLY)
+    }
+
+    /// A disk on which no sync returns, of a file or of a directory.
+    pub(super) fn frozen(pid: u32) -> SlowDisk {
+        SlowDisk::attach(pid, "fsync,fdatasync", Duration::from_secs(1000))
+    }
+
+    fn attach(pid: u32, calls: &str, delay: Duration) -> SlowDisk {
+        let child = SlowDisk::trace(&["-p", &pid.to_string()], calls, delay)
+            .stdin(Stdio::null())
+            .spawn()
+            .expect("strace");
         let traced = || {
             let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
             status.lines().any(|line| line.starts_with("TracerPid:") && !line.ends_with("\t0"))

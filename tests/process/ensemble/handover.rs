@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::{LoadedGroup, plan, rounds, turn};
-use crate::harness::Plan;
 use crate::harness::site::available;
+use crate::harness::{Group, Plan};
 use crate::need;
 use crate::support::{ox, process};
 
 /// `oxkeeper transfer` on the machine of a member: its exit code and what it printed.
-fn transfer(loaded: &mut LoadedGroup, of: u64, to: Option<u64>) -> (Option<i32>, String) {
-    let socket = loaded.group.member(of).home().join("rescue.sock").display().to_string();
+pub(super) fn transfer(group: &mut Group, of: u64, to: Option<u64>) -> (Option<i32>, String) {
+    let socket = group.member(of).home().join("rescue.sock").display().to_string();
     let to = to.map(|id| id.to_string());
     let mut words = vec!["transfer", "--socket", &socket];
     words.extend(to.iter().flat_map(|to| ["--to", to]));
@@ -26,13 +26,13 @@ fn ensemble_the_leadership_goes_where_it_is_sent_and_no_session_ends() {
     let mut loaded = LoadedGroup::start(&Plan { lines, ..plan() }).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 10) {
         let (leader, follower) = (loaded.leader(), loaded.follower());
-        let (code, said) = transfer(&mut loaded, follower, None);
+        let (code, said) = transfer(&mut loaded.group, follower, None);
         assert_eq!((code, said.contains("does not lead")), (Some(1), true), "{said}");
-        let (code, said) = transfer(&mut loaded, leader, Some(9));
+        let (code, said) = transfer(&mut loaded.group, leader, Some(9));
         assert_eq!((code, said.contains("no follower with a vote")), (Some(1), true), "{said}");
         loaded.progress();
         loaded.now(format!("transfer from {leader} to {follower}"));
-        let (code, said) = transfer(&mut loaded, leader, Some(follower));
+        let (code, said) = transfer(&mut loaded.group, leader, Some(follower));
         // The election that follows decides: on a busy machine the third member or the old leader may win it.
         let expected = i32::from(said.contains("was elected again"));
         assert_eq!(code, Some(expected), "{said}\n{}", loaded.group.logs());

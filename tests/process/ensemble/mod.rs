@@ -8,6 +8,7 @@
 //!   acknowledged write is lost: see `harness::check`.
 
 mod addresses;
+mod failover;
 mod faults;
 mod handover;
 mod last_copy;
@@ -31,7 +32,7 @@ use crate::support::Kind;
 
 /// Rounds of a scenario: a few in `make test`, many in `make process`.
 pub fn rounds(few: usize, many: usize) -> usize {
-    if std::env::var("OXKEEPER_PROCESS").is_ok_and(|v| v == "full") { many } else { few }
+    if crate::harness::size::is_full() { many } else { few }
 }
 
 /// Waits for the machine.

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::{LoadedGroup, plan, rounds, turn};
-use crate::harness::Plan;
 use crate::harness::site::{REALM, USER, available};
+use crate::harness::{Group, Plan};
 use crate::need;
 use crate::support::{ox, process};
 
@@ -49,11 +49,13 @@ fn ensemble_keys_and_certificates_change_under_load() {
     loaded.finish(0);
 }
 
+/// Lets `super:admin` reconfigure an ensemble.
+pub(super) const RECONFIGURABLE: [&str; 2] =
+    ["reconfigEnabled=true", "DigestAuthenticationProvider.superDigest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs="];
+
 /// Three members that an administrator may reconfigure.
 fn reconfigurable() -> LoadedGroup {
-    let digest = "super:xQJmxLMiHGwaqBvst5y6rkB6HQs="; // super:admin
-    let lines =
-        vec!["reconfigEnabled=true".to_owned(), format!("DigestAuthenticationProvider.superDigest={digest}")];
+    let lines = RECONFIGURABLE.map(str::to_owned).to_vec();
     LoadedGroup::start(&Plan { lines, ..plan() }).unwrap_or_else(|why| panic!("{why}"))
 }
 
@@ -76,7 +78,7 @@ fn ensemble_ports_move_by_reconfiguration_and_everybody_follows() {
         let line = format!("{};{}", member.server_value(), member.address());
         let client = format!(":{}", member.port());
         loaded.now(format!("the ports of server {id} move"));
-        reconfig(&loaded, &format!("reconfig -add server.{id}={line}"), &|text| text.contains(&client));
+        reconfig(&loaded.group, &format!("reconfig -add server.{id}={line}"), &|text| text.contains(&client));
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
         let deadline = Instant::now() + super::SETTLE;
         while before.iter().any(|port| loaded.group.member(id).listens(*port)) {
@@ -106,11 +108,11 @@ fn ensemble_members_leave_and_come_back_by_reconfiguration() {
             let member = loaded.group.member(id);
             format!("{};{}", member.server_value(), member.address())
         };
-        reconfig(&loaded, &format!("reconfig -remove {id}"), &|text| {
+        reconfig(&loaded.group, &format!("reconfig -remove {id}"), &|text| {
             !text.contains(&format!("server.{id}="))
         });
         loaded.progress();
-        reconfig(&loaded, &format!("reconfig -add server.{id}={line}"), &|text| {
+        reconfig(&loaded.group, &format!("reconfig -add server.{id}={line}"), &|text| {
             text.contains(&format!("server.{id}="))
         });
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
@@ -120,26 +122,26 @@ fn ensemble_members_leave_and_come_back_by_reconfiguration() {
 }
 
 /// Runs a command of the shell as an administrator until the configuration is as wanted.
-fn reconfig(loaded: &LoadedGroup, command: &str, wanted: &dyn Fn(&str) -> bool) {
+pub(super) fn reconfig(group: &Group, command: &str, wanted: &dyn Fn(&str) -> bool) {
     let deadline = Instant::now() + super::SETTLE;
     let mut said = String::new();
     while Instant::now() < deadline {
-        said = shell(loaded, &format!("addauth digest super:admin\n{command}\n"));
-        let config = shell(loaded, "config\n");
+        said = shell(group, &format!("addauth digest super:admin\n{command}\n"));
+        let config = shell(group, "config\n");
         if wanted(&config) && config.contains("server.") {
             return;
         }
         std::thread::sleep(Duration::from_millis(200));
     }
-    panic!("{command} has no effect: {said}\n{}", loaded.group.logs());
+    panic!("{command} has no effect: {said}\n{}", group.logs());
 }
 
-fn shell(loaded: &LoadedGroup, lines: &str) -> String {
-    let site = &loaded.group.site;
+fn shell(group: &Group, lines: &str) -> String {
+    let site = &group.site;
     let input = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(input.path(), lines).expect("written");
     let keytab = site.client_keytab().expect("clients log in");
-    let (servers, user) = (loaded.group.addresses().join(","), format!("{USER}@{REALM}"));
+    let (servers, user) = (group.addresses().join(","), format!("{USER}@{REALM}"));
     let keytab = keytab.display().to_string();
     let words = ["shell", "-server", &servers, "--keytab", &keytab, "--principal", &user];
     let mut command = ox::command(&words);

@@ -22,11 +22,12 @@ use crate::need;
 use crate::support::{Kind, ox, ports, process};
 
 /// The members that vote in a generation.
-fn site(generation: usize) -> RangeInclusive<u64> {
+pub(super) fn site(generation: usize) -> RangeInclusive<u64> {
     if generation.is_multiple_of(2) { 1..=3 } else { 4..=6 }
 }
 
-fn start(security: Security, more: &[&str]) -> (Group, Wan) {
+/// Two sites whose members are not running yet.
+pub(super) fn prepare(security: Security, more: &[&str]) -> (Group, Wan) {
     let mut plan = Plan { observers: vec![Kind::Oxkeeper; 3], own_addresses: true, security, ..plan() };
     let lines = [
         "secondSite.servers=4,5,6",
@@ -44,6 +45,11 @@ fn start(security: Security, more: &[&str]) -> (Group, Wan) {
         let line = format!("server.{id}={}:{quorum}:{election}:{role}", member.host);
         site(usize::from(!member.observer)).for_each(|other| group.member(other).lines.push(line.clone()));
     }
+    (group, wan)
+}
+
+fn start(security: Security, more: &[&str]) -> (Group, Wan) {
+    let (mut group, wan) = prepare(security, more);
     launch(&mut group, 1..=6);
     (group, wan)
 }
@@ -72,7 +78,7 @@ fn promote(group: &mut Group, at: u64, flags: &[&str]) -> (Option<i32>, String) 
 }
 
 #[track_caller]
-fn wait_until(group: &mut Group, what: &str, mut holds: impl FnMut(&mut Group) -> bool) {
+pub(super) fn wait_until(group: &mut Group, what: &str, mut holds: impl FnMut(&mut Group) -> bool) {
     let deadline = Instant::now() + SETTLE;
     while !holds(group) {
         assert!(Instant::now() < deadline, "not within {SETTLE:?}: {what}\n{}", group.logs());
@@ -81,7 +87,7 @@ fn wait_until(group: &mut Group, what: &str, mut holds: impl FnMut(&mut Group) -
 }
 
 /// Promotes as soon as a dry run has no objection; what the command printed.
-fn promote_when_possible(group: &mut Group, at: u64, flags: &[&str]) -> String {
+pub(super) fn promote_when_possible(group: &mut Group, at: u64, flags: &[&str]) -> String {
     let dry = [flags, &["--dry-run"]].concat();
     wait_until(group, "no objection", |group| promote(group, at, &dry).0 == Some(0));
     let (code, said) = promote(group, at, flags);

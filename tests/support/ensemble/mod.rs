@@ -17,6 +17,7 @@ pub mod network;
 #[path = "../pki.rs"]
 pub mod pki;
 pub mod site;
+pub mod size;
 pub mod state;
 #[cfg(test)]
 mod tests;

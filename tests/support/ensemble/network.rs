@@ -155,6 +155,23 @@ impl Network {
             .try_for_each(|id| run("bridge", &["link", "set", "dev", self.port(*id), "isolated", "on"]))
     }
 
+    /// Cuts a member off from all other members, for good. They still reach each other, and clients reach them all.
+    /// Frames between the two sides go to a hardware address that nobody on the bridge has.
+    ///
+    /// # Errors
+    /// What `ip` said.
+    pub fn cut_off(&self, id: u64) -> Result<(), String> {
+        let own = self.namespace(id);
+        for other in self.namespaces.iter().filter(|other| other.name != own.name) {
+            for (from, to) in [(own, other), (other, own)] {
+                let neighbour =
+                    [&to.address.to_string(), "lladdr", "02:00:00:00:00:fe", "dev", &from.interface];
+                ip(&[&["-n", &from.name, "neigh", "replace"][..], &neighbour].concat())?;
+            }
+        }
+        Ok(())
+    }
+
     /// Lets a member send and be sent only so many kilobits a second.
     ///
     /// # Errors

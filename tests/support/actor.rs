@@ -95,6 +95,12 @@ impl Actor {
         self.heard.clear();
     }
 
+    /// What it said since the mark, which moves here.
+    pub fn take_heard(&mut self) -> Vec<String> {
+        self.heard.extend(self.lines.try_iter());
+        std::mem::take(&mut self.heard)
+    }
+
     /// It has not said a line since the mark that begins with one of these.
     pub fn never(&mut self, words: &[&str]) {
         self.heard.extend(self.lines.try_iter());

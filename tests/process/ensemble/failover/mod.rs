@@ -1,0 +1,93 @@
+//! What clients notice when the leader changes, a host goes silent or a member is stopped.
+//!
+//! Every test prints its figures before it judges them. Times are compared with their targets only in the full form.
+
+mod changes;
+mod drain;
+mod observed;
+mod pipeline;
+mod silence;
+mod soak;
+
+use std::time::{Duration, Instant};
+
+use oxkeeper::client::{Client, ClientConfig, ClientError, Events};
+use oxkeeper::error::Code;
+use oxkeeper::types::{Acl, CreateMode};
+use tokio::runtime::Runtime;
+
+use crate::harness::Group;
+use crate::harness::group::SETTLE;
+
+/// A session that outlasts every fault in these tests.
+const LONG_SESSION: Duration = Duration::from_secs(120);
+
+/// An election on an overloaded machine may take longer than the default hold.
+const LONG_HOLD: &str = "electionHoldMs=30000";
+
+/// The pause before a client repeats a request that failed.
+const RETRY: Duration = Duration::from_millis(5);
+
+/// Unwraps a result of the harness, whose errors are logs of many lines.
+#[track_caller]
+fn must<T>(result: Result<T, String>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(why) => panic!("{why}"),
+    }
+}
+
+fn runtime() -> Runtime {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime")
+}
+
+/// Opens a session that can connect to one member only.
+async fn connect(address: &str, timeout: Duration) -> (Client, Events) {
+    let (client, events) = Client::start(ClientConfig::new(address).expect("an address").timeout(timeout));
+    client.wait_connected(SETTLE).await.expect("a session");
+    (client, events)
+}
+
+/// Repeats a request until it succeeds.
+async fn retry<T>(mut request: impl AsyncFnMut() -> Result<T, ClientError>) -> T {
+    let deadline = Instant::now() + 2 * SETTLE;
+    loop {
+        match request().await {
+            Ok(reply) => return reply,
+            Err(why) => assert!(Instant::now() < deadline, "the request keeps failing: {why}"),
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
+/// Creates a persistent znode unless it exists.
+async fn ensure(client: &Client, path: &str) -> Result<(), ClientError> {
+    match client.create(path, None, &[Acl::open()], CreateMode::Persistent).await {
+        Ok(_) | Err(ClientError::Refused { code: Code::NodeExists, .. }) => Ok(()),
+        Err(why) => Err(why),
+    }
+}
+
+fn others(group: &Group, except: u64) -> Vec<u64> {
+    group.ids().into_iter().filter(|id| *id != except).collect()
+}
+
+/// The epoch in which a member serves, once it does.
+fn epoch(group: &mut Group, id: u64) -> u32 {
+    let mut zxid = None;
+    super::second_site::wait_until(group, "the member reports its zxid", |group| {
+        zxid = group.member(id).zxid();
+        zxid.is_some()
+    });
+    oxkeeper::types::Zxid(zxid.expect("it was waited for")).epoch()
+}
+
+/// The median and the longest of some durations, as text.
+fn summary(durations: &[Duration]) -> String {
+    let mut sorted = durations.to_vec();
+    sorted.sort();
+    match sorted.last() {
+        Some(longest) => format!("median {:.1?}, longest {longest:.1?}", sorted[sorted.len() / 2]),
+        None => "none".to_owned(),
+    }
+}
