@@ -340,6 +340,9 @@ impl Leading {
             LeaderOutput::NewConfig { ensemble, active: true, designated } => {
                 // If the role has to end, the protocol says so with a `StepDown` of its own.
                 self.designated = cx.activate_config(&ensemble, Some(cx.config.me), designated).designated;
+                // A report that was made while this output was queued still has the configuration as only proposed, and
+                // the node would refuse every further reconfiguration.
+                self.reported_electorate = None;
             }
             LeaderOutput::HandedOver { .. } => {
                 // Everything is committed. Clients get their replies now, in case their connections are not held.
