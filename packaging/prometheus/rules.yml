@@ -223,6 +223,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has committed transactions that the leader lacks: its log says how to keep them"
+      - alert: OxkeeperDiskStalled
+        expr: oxkeeper_disk_stalled > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} does not answer: check the devices of dataDir and dataLogDir"
       - alert: OxkeeperFilesWereDamaged
         expr: oxkeeper_damaged_sets_kept > 0
         labels: {severity: warning}

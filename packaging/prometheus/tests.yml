@@ -126,12 +126,16 @@ tests:
       - {series: 'oxkeeper_disk_total_bytes{job="zk",instance="a",dir="log"}', values: '100x20'}
       - {series: 'oxkeeper_relearning{job="zk",instance="a"}', values: '1x10 0x50'}
       - {series: 'oxkeeper_relearning{job="zk",instance="b"}', values: '1x60'}
+      - {series: 'oxkeeper_disk_stalled{job="zk",instance="a"}', values: '0x10 1x50'}
       - {series: 'oxkeeper_leader_refused{job="zk",instance="a"}', values: '0x10 1x50'}
       - {series: 'oxkeeper_damaged_sets_kept{job="zk",instance="a"}', values: '0x10 1x50'}
     alert_rule_test:
       - eval_time: 15m
         alertname: OxkeeperMemberRelearns
         exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: b}, exp_annotations: {summary: "b has no data that it may trust and finds no leader to learn from: look whether a majority of the others serves"}}]
+      - eval_time: 15m
+        alertname: OxkeeperDiskStalled
+        exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: "The disk of a does not answer: check the devices of dataDir and dataLogDir"}}]
       - eval_time: 15m
         alertname: OxkeeperLeaderRefused
         exp_alerts: [{exp_labels: {severity: critical, job: zk, instance: a}, exp_annotations: {summary: "a has committed transactions that the leader lacks: its log says how to keep them"}}]

@@ -31,6 +31,7 @@ const OWN: &[&str] = &[
     "limit.",
     "linearizableSync",
     "metricsProvider.jvmAliases",
+    "peerSilenceMs",
     "process.coreDumps",
     "quorum.auth.allowedPrincipals",
     "rescue.socket",

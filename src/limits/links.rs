@@ -37,3 +37,10 @@ pub const FLOW_CONTROL_MS: u64 = 100;
 
 /// Sessions that one packet tells the leader of, and that it takes note of in one step: a fraction of a millisecond.
 pub const TOUCHES_A_STEP: usize = 4096;
+
+/// The period of the timer with which a link notices that the core sends nothing, ms. A little more than
+/// [`PING_INTERVAL_MS`](super::PING_INTERVAL_MS), so that a healthy member sends no keep-alives.
+pub const KEEP_ALIVE_TICK_MS: u64 = 125;
+
+/// For how many such periods a link vouches for a core that sends nothing: four seconds.
+pub const KEEP_ALIVE_TICKS: u32 = 32;

@@ -42,6 +42,9 @@ pub const DIAL_TRIES: u32 = 10;
 /// makes several attempts for each dial, so the count alone would keep a member at a wrong leader for many seconds.
 pub const REDIAL_LEADER_MS: u64 = 1500;
 
+/// A leader that closes a connection of this age without having sent a packet is not dialled again, ms.
+pub const LEADER_RESIGNED_MS: u64 = 500;
+
 /// Half the pause before the second try to connect to a leader, ms; it doubles up to
 /// `leaderConnectDelayDuringRetryMs`. The leader knows of its election at most some messages later.
 pub const DIAL_FIRST_MS: u64 = 2;
@@ -53,6 +56,12 @@ pub const RELAY_TOUCHES: usize = 1 << 20;
 pub const PENDING_ANSWERS: usize = 256;
 /// The longest time between two regular rounds of a leader's pings, ms.
 pub const PING_INTERVAL_MS: u64 = 100;
+/// After how long without an answer a disk counts as stalled, ms, unless `peerSilenceMs` is greater.
+pub const DISK_PATIENCE_MS: u64 = 1000;
+/// How many times as long an established leader waits for its disk before it gives way to its followers.
+pub const STALLED_LEADER_PATIENCE: u32 = 5;
+/// The memory of transactions waiting for a stalled disk at which a member ends its role.
+pub const STALLED_BACKLOG_BYTES: usize = 256 << 20;
 
 /// How often a leader notes how far its learners are, for the admin server, ms: people look, not programs.
 pub const LEARNERS_TOLD_MS: u64 = 250;

@@ -72,6 +72,7 @@ own! {
     relearning Gauge "1 while this member has no data that it may trust, and does not vote before it has learned them from a leader.";
     damaged_sets_kept Gauge "Sets of damaged files that were set aside in the data directories (version-2.damaged-*).";
     damaged_tails_kept Gauge "Ends of the log that a start cut off although they may have been acknowledged (oxkeeper/cut/damaged.*).";
+    disk_stalled Gauge "1 while the disk of this member has left a write unanswered for longer than peerSilenceMs, and at least a second.";
     leader_refused Gauge "1 while this member refuses to follow a leader that lacks committed transactions.";
     connections_held Counter "Client connections that were kept open when this member lost its role.";
     held_connections_closed Counter "Those of them that had to be closed before this member served again.";

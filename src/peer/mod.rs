@@ -20,4 +20,4 @@ pub use heartbeat::{Heartbeat, Lag, Position};
 pub use initial::{ElectionAddress, Initial, InitialDecoded, InitialProtocol};
 pub use notification::{Notification, PeerState};
 pub use packet::{Activation, Forwarded, LearnerInfo, Packet, PacketKind, Revalidation, Touch};
-pub use ping::{Ping, Pong, Round};
+pub use ping::{KEEP_ALIVE, Ping, Pong, Round};

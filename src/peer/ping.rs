@@ -71,6 +71,9 @@ impl Ping {
     }
 }
 
+/// A sign of life in either direction, which is not answered. It is sent only to a peer that is known to be an Oxkeeper.
+pub const KEEP_ALIVE: Packet = Packet::bare(PacketKind::Ping, Zxid(NATIVE));
+
 /// The zxid field of the answer to a ping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pong {
@@ -86,5 +89,29 @@ impl Pong {
 
     pub fn from_zxid(zxid: Zxid) -> Pong {
         Pong { round: Round::of(zxid), is_native: zxid.0 & NATIVE != 0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ping_is_read_back_with_later_additions_and_not_when_cut() {
+        for vouched in [None, Some(Round::NEWLEADER), Some(Round(6))] {
+            let ping = Ping { round: Round(8), interval: Duration::from_millis(100), vouched };
+            let data = ping.to_packet().data.unwrap();
+            let with = |data: &[u8]| Packet::with(PacketKind::Ping, Zxid(8), data.to_vec().into());
+            assert_eq!(Ping::from_packet(&with(&[&data[..], b"more"].concat())), Some(ping));
+            assert!((0..data.len()).all(|len| Ping::from_packet(&with(&data[..len])).is_none()));
+        }
+    }
+
+    #[test]
+    fn an_echo_names_the_round_and_is_not_native() {
+        let ping = Ping { round: Round(8), interval: Duration::ZERO, vouched: None };
+        assert_eq!(Pong::from_zxid(ping.to_packet().zxid), Pong { round: Round(8), is_native: false });
+        let native = Pong { round: Round(8), is_native: true };
+        assert_eq!(Pong::from_zxid(native.to_zxid()), native);
     }
 }

@@ -61,6 +61,11 @@ impl Answers {
         self.last.map_or(Round::NEWLEADER, |pong| pong.round)
     }
 
+    /// Whether the learner has marked its last answer as Oxkeeper's.
+    pub fn is_native(&self) -> bool {
+        self.last.is_some_and(|pong| pong.is_native)
+    }
+
     pub fn vouched(&self) -> Option<Round> {
         self.vouched
     }

@@ -157,6 +157,16 @@ impl Quorums {
         self.all().all(|q| q.holds(acks))
     }
 
+    /// The highest mark that every member of some quorum has reached.
+    pub fn reached<T: Ord>(&self, mut marks: Vec<(T, ServerId)>) -> Option<T> {
+        marks.sort_unstable_by(|a, b| b.cmp(a));
+        let mut have = BTreeSet::new();
+        marks.into_iter().find_map(|(mark, server)| {
+            have.insert(server);
+            self.holds(&have).then_some(mark)
+        })
+    }
+
     /// Has this member a vote in any configuration in force?
     pub fn votes(&self, id: ServerId) -> bool {
         self.all().any(|q| q.votes(id))

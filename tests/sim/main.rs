@@ -40,6 +40,7 @@ mod runs;
 #[cfg(feature = "mutants")]
 mod scenarios;
 mod self_repair;
+mod silence;
 mod sites;
 mod standalone;
 #[path = "../support/mod.rs"]

@@ -8,9 +8,12 @@
 use crate::clients::Mix;
 use crate::faults::Fault;
 use crate::heap::{MS, SECOND, Time};
+use crate::net::Who;
 use oxkeeper::driver::Spread;
+use oxkeeper::replica::member::MemberConfig;
 use oxkeeper::zab::leader::Pace;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// Requests that take several steps (`world/load.rs`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,6 +26,52 @@ pub enum Load {
     LongAcl,
     /// A follower's client sends a multi of sequential `create2` that crosses the overflow of the parent's counter.
     SequenceOverflow,
+}
+
+/// How members watch each other and their disks.
+#[derive(Clone, Copy, Debug)]
+pub struct Liveness {
+    pub ping_interval: Time,
+    /// `peerSilenceMs` of every other member, beginning with the first and with the second. It is the disk's patience too.
+    pub silence: [Option<Time>; 2],
+    /// Replaces the bound on what may wait for a stalled disk.
+    pub stalled_backlog: Option<usize>,
+}
+
+impl Liveness {
+    /// The defaults of a server.
+    pub const DEFAULT: Liveness =
+        Liveness { ping_interval: 100 * MS, silence: [Some(SECOND); 2], stalled_backlog: None };
+
+    /// Most seeds ping less often than a server does, which saves time.
+    fn draw(seed: u64) -> Liveness {
+        let mut rng = Spread::new(seed ^ 0xbea7);
+        let [short, long] = [Some(SECOND), Some(2 * SECOND)];
+        let choices =
+            [[None, None], [short, short], [short, short], [long, long], [short, long], [None, short]];
+        Liveness {
+            ping_interval: if seed % 5 == 3 { 100 * MS } else { 250 * MS },
+            silence: choices[rng.below(choices.len() as u64) as usize],
+            stalled_backlog: (rng.below(4) == 0).then_some(4096),
+        }
+    }
+
+    pub fn configure(&self, who: Who, config: &mut MemberConfig) {
+        config.ping_interval = Duration::from_nanos(self.ping_interval);
+        config.silence = self.silence[who % 2].map(Duration::from_nanos);
+        config.disk_patience = config.silence.unwrap_or(config.disk_patience);
+        config.stalled_backlog = self.stalled_backlog.unwrap_or(config.stalled_backlog);
+    }
+}
+
+/// What a scripted run requires at a given time.
+#[derive(Clone, Copy, Debug)]
+pub enum Expect {
+    /// So many leaders have been established since the start, and a majority serves under the last one.
+    Leaders(usize),
+    Serves(Who),
+    /// This member serves no clients.
+    Away(Who),
 }
 
 /// The shape of the world.
@@ -90,6 +139,7 @@ pub struct Shape {
     pub small_steps: bool,
     /// Does a follower take commits that arrive together at once, as the server does where they are in one read?
     pub commit_batches: bool,
+    pub liveness: Liveness,
 }
 
 impl Shape {
@@ -136,6 +186,7 @@ impl Shape {
             load: None,
             small_steps: seed % 9 == 5,
             commit_batches: seed % 10 == 8,
+            liveness: Liveness::draw(seed),
         }
         .with_modes(&mut rng)
     }
@@ -172,6 +223,8 @@ pub struct Plan {
     /// For how long a running member may be without service, in runs whose faults allow such a bound.
     pub longest_outage: Option<Time>,
     pub clients_notice: Disruption,
+    /// What must hold at which time, in ascending order.
+    pub expectations: Vec<(Time, Expect)>,
     /// Is the trace printed?
     pub print: bool,
     /// The only checker that is on.
@@ -200,6 +253,7 @@ impl Plan {
             starts: Vec::new(),
             longest_outage: None,
             clients_notice: Disruption::Timeouts,
+            expectations: Vec::new(),
             print: false,
             only: None,
             off: BTreeSet::new(),

@@ -19,6 +19,7 @@ use crate::holding::{
 };
 use crate::last_copy::{abandoned_last_copy, emptied_majority, growth, lost_log_disk, old_damage};
 use crate::plan::Plan;
+use crate::silence;
 use crate::sites::{failed_promotion, lone_survivor, two_sites};
 
 /// Seeds that a scenario may take at most.
@@ -360,6 +361,28 @@ pub const ALL: &[Scenario] = &[
     row("a silent address delays the retry at another one", "retry-awaits-silent-address", &["I15"], 0)
         .shaped(silent_address_and_late_leader),
     row("a member dials the wrong leader for seconds", "wrong-leader-kept", &["I15"], 0).shaped(wrong_leader),
+    row("a silent leader is awaited for syncLimit", "silent-leader-awaited", &["I15"], 0)
+        .shaped(silence::isolated_leader),
+    row("the election waits for the vote of the silent leader", "silent-vote-awaited", &["I15"], 0)
+        .shaped(silence::isolated_leader),
+    row("a leader that hears no quorum leads for syncLimit", "silent-quorum-awaited", &["I15"], 0)
+        .shaped(silence::isolated_leader),
+    row("one silent follower deposes the leader", "one-silent-follower-deposes", &["I15"], 0)
+        .shaped(silence::deaf_follower),
+    row("a member takes its own pause for the silence of others", "own-pause-is-silence", &["I15"], 0)
+        .shaped(silence::common_pause),
+    row("an elected leader with a frozen disk is awaited for initLimit", "frozen-winner-stays", &["I15"], 0)
+        .shaped(silence::frozen_winner),
+    row("a leader with a frozen disk keeps leading", "frozen-leader-stays", &["I15"], 0)
+        .shaped(silence::frozen_leader),
+    row("a transfer waits for a frozen disk for syncLimit", "frozen-successor-awaited", &["I15"], 0)
+        .shaped(silence::frozen_successor),
+    row("transactions pile up in front of a frozen disk", "stalled-backlog-unbounded", &["I15"], 0)
+        .shaped(silence::frozen_observer),
+    row("a leader gives way to followers whose disks are no better", "gives-way-to-slow-disks", &["I15"], 0)
+        .shaped(silence::common_stall),
+    row("members with slow disks give way to each other for ever", "slow-winner-gives-way", &["I15"], 0)
+        .shaped(silence::slow_disks_elect),
     row("the vote is for the greatest number", "vote-by-number", HISTORY, 15),
     row("a proposal is committed without a quorum", "commit-without-quorum", &["I4"], 0),
     row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 204)

@@ -57,6 +57,8 @@ pub struct Quorum {
     pub max_time_to_wait_for_epoch: Option<u32>,
     /// `electionHoldMs`.
     pub election_hold_ms: u32,
+    /// `peerSilenceMs`; `None` is off.
+    pub peer_silence: Option<u32>,
     /// `emptyMemberWait`, milliseconds; `None` is `initLimit` ticks.
     pub empty_member_wait: Option<u32>,
     /// `shutdownDrainMs`.
@@ -166,6 +168,7 @@ impl Quorum {
             max_notification_interval: given.number("fastleader.maxNotificationInterval"),
             max_time_to_wait_for_epoch: u32::try_from(given.int("leader.maxTimeToWaitForEpoch")).ok(),
             election_hold_ms: u32::try_from(given.int("electionHoldMs")).unwrap_or(0),
+            peer_silence: u32::try_from(given.int("peerSilenceMs")).ok().filter(|ms| *ms > 0),
             empty_member_wait: u32::try_from(given.int("emptyMemberWait")).ok(),
             shutdown_drain: Duration::from_millis(given.number("shutdownDrainMs").into()),
             epoch_end: given.number("leader.epochEnd"),

@@ -8,6 +8,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -220,17 +221,19 @@ pub fn run_link(
         None => writing,
     });
     announce();
+    let is_native = Arc::new(AtomicBool::new(false));
     let sending = shared.acceptor.spawn(send::run(
         Arc::clone(shared),
         link,
         outbox,
         crosses && shared.bandwidth.is_some(),
+        Arc::clone(&is_native),
     ));
     shared.belongs(link, sending);
     let me = Arc::clone(shared);
     let inbox = conn.inbox;
     let receiving = shared.acceptor.spawn(async move {
-        let why = match Receiver::new(reading, inbox, learns).run(&me, link).await {
+        let why = match Receiver::new(reading, inbox, learns, is_native).run(&me, link).await {
             Ended::Other(why) => why,
             Ended::Bad(bad) => {
                 if let Some(from) = stranger {

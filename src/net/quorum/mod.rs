@@ -24,6 +24,7 @@ mod accept;
 mod bandwidth;
 pub mod config;
 mod dial;
+mod keep_alive;
 mod outbox;
 mod receive;
 mod send;

@@ -8,6 +8,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -16,12 +17,12 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
-use super::Shared;
 use super::types::{Charge, LinkEvent};
+use super::{Shared, keep_alive};
 use crate::limits::{LINK_INBOX_BYTES, LINK_PROGRESS_MS, LINK_READ_BYTES};
 use crate::net::peering::ended;
 use crate::net::peering::runtime::step_back;
-use crate::peer::{BadPacket, Packet, PacketKind};
+use crate::peer::{BadPacket, KEEP_ALIVE, Packet, PacketKind};
 use crate::types::{LinkId, Zxid};
 
 /// The receiving half of a connection.
@@ -43,13 +44,15 @@ pub struct Receiver {
     told: Instant,
     /// Do snapshots come this way?
     learns: bool,
+    /// Set once the other end has shown that it understands keep-alives. The sending direction reads it.
+    is_native: Arc<AtomicBool>,
 }
 
 impl Receiver {
     /// `inbox` holds what was read already; `learns`: the other end leads.
-    pub fn new(half: Half, inbox: BytesMut, learns: bool) -> Receiver {
+    pub fn new(half: Half, inbox: BytesMut, learns: bool, is_native: Arc<AtomicBool>) -> Receiver {
         let room = Arc::new(Semaphore::new(LINK_INBOX_BYTES));
-        Receiver { half, inbox, room, told: Instant::now(), learns }
+        Receiver { half, inbox, room, told: Instant::now(), learns, is_native }
     }
 
     /// Reads until the link ends, and says why.
@@ -89,8 +92,16 @@ impl Receiver {
     async fn packets(&mut self, shared: &Shared, link: LinkId) -> Result<Option<Zxid>, BadPacket> {
         let mut packets = Vec::new();
         let (before, mut snapshot) = (self.inbox.len(), None);
+        let mut is_native = self.is_native.load(Relaxed);
         while let Some(packet) = Packet::decode(&mut self.inbox, shared.config.largest_packet)? {
             let (kind, zxid) = (packet.kind, packet.zxid);
+            if is_native && packet == KEEP_ALIVE {
+                continue;
+            }
+            if !is_native && keep_alive::is_understood(&packet, self.learns) {
+                is_native = true;
+                self.is_native.store(true, Relaxed);
+            }
             packets.push(packet);
             if kind == PacketKind::Snap {
                 if !self.learns {
@@ -106,6 +117,9 @@ impl Receiver {
             // It is closed by nobody.
             let Ok(permit) = Arc::clone(&self.room).acquire_many_owned(cost).await else { return Ok(None) };
             shared.tell_of(link, LinkEvent::Packets { link, packets, charge: Charge::new(permit) });
+        } else if is_native && before > 0 {
+            // A keep-alive, or part of a large packet. The core has to know that the other end is not silent.
+            self.progress(shared, link);
         }
         Ok(snapshot)
     }
@@ -131,11 +145,15 @@ impl Receiver {
                 shared.tell_of(link, LinkEvent::SnapshotReceived { link, zxid });
                 return Ok(());
             }
-            if self.told.elapsed() >= Duration::from_millis(LINK_PROGRESS_MS) {
-                self.told = Instant::now();
-                shared.tell_of(link, LinkEvent::Progress { link });
-            }
+            self.progress(shared, link);
             self.more().await?;
+        }
+    }
+
+    fn progress(&mut self, shared: &Shared, link: LinkId) {
+        if self.told.elapsed() >= Duration::from_millis(LINK_PROGRESS_MS) {
+            self.told = Instant::now();
+            shared.tell_of(link, LinkEvent::Progress { link });
         }
     }
 }

@@ -14,6 +14,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -24,10 +25,14 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::Shared;
+use super::keep_alive::Idleness;
 use super::outbox::{Outbox, Taken};
 use super::types::{Chunks, LinkEvent};
-use crate::limits::{LINK_COPY_BYTES, LINK_HANGUP_MS, LINK_PROGRESS_MS, LINK_SPOT_BYTES, LINK_WRITE_BYTES};
+use crate::limits::{
+    KEEP_ALIVE_TICK_MS, LINK_COPY_BYTES, LINK_HANGUP_MS, LINK_PROGRESS_MS, LINK_SPOT_BYTES, LINK_WRITE_BYTES,
+};
 use crate::net::peering::runtime::step_back;
+use crate::peer::KEEP_ALIVE;
 use crate::types::LinkId;
 
 /// The sending half of a connection.
@@ -42,7 +47,12 @@ pub struct IdleSender {
 impl IdleSender {
     /// The connection stands.
     pub fn open(&self, half: Half) {
-        *self.resting.lock() = Some(Sender { half, buffer: BytesMut::new(), told: Instant::now() });
+        *self.resting.lock() = Some(Sender {
+            half,
+            buffer: BytesMut::new(),
+            told: Instant::now(),
+            idleness: Idleness::default(),
+        });
     }
 }
 
@@ -53,12 +63,22 @@ pub fn on_the_spot(outbox: &Outbox) -> bool {
     outbox.take_little(LINK_SPOT_BYTES).is_some_and(|packets| sender.at_once(&packets))
 }
 
-/// The task of a link: sends until the link ends. `limited`: it has a bandwidth limit.
-pub async fn run(shared: Arc<Shared>, link: LinkId, outbox: Arc<Outbox>, limited: bool) {
+/// The task of a link: sends until the link ends. `limited`: it has a bandwidth limit. `is_native`: the other end
+/// understands keep-alives.
+pub async fn run(
+    shared: Arc<Shared>,
+    link: LinkId,
+    outbox: Arc<Outbox>,
+    limited: bool,
+    is_native: Arc<AtomicBool>,
+) {
     loop {
-        outbox.notified().await;
+        let is_tick = timeout(Duration::from_millis(KEEP_ALIVE_TICK_MS), outbox.notified()).await.is_err();
         // Nobody else takes it away.
         let Some(mut sender) = outbox.idle_sender.resting.lock().take() else { continue };
+        if is_tick && sender.idleness.tick() && is_native.load(Relaxed) {
+            sender.buffer.extend_from_slice(&KEEP_ALIVE.to_bytes());
+        }
         let why = match sender.all(&shared, link, &outbox, limited).await {
             Ok(true) => {
                 *outbox.idle_sender.resting.lock() = Some(sender);
@@ -78,11 +98,13 @@ struct Sender {
     /// Packets on their way.
     buffer: BytesMut,
     told: Instant,
+    idleness: Idleness,
 }
 
 impl Sender {
     /// Sends `packets`; false if some bytes are left.
     fn at_once(&mut self, packets: &[Bytes]) -> bool {
+        self.idleness.reset();
         packets.iter().for_each(|packet| self.buffer.extend_from_slice(packet));
         // An error is met again, and told, by the task.
         matches!(self.poll_buffer(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(())))
@@ -111,6 +133,7 @@ impl Sender {
             match outbox.take_now(LINK_WRITE_BYTES) {
                 None => return Ok(true),
                 Some(Taken::Bytes(packets)) => {
+                    self.idleness.reset();
                     self.packets(&packets).await.map_err(|e| e.to_string())?;
                     // Pings wait behind a backlog, so the other end cannot answer them yet.
                     if limited && packets.iter().map(Bytes::len).sum::<usize>() >= LINK_WRITE_BYTES {

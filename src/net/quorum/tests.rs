@@ -260,7 +260,7 @@ async fn a_link_that_is_held_is_not_read() {
     leader.links.shared.enter(link, None, false);
     leader.links.hold(Some(link));
     let waiting = std::io::Cursor::new(Packet::bare(PacketKind::Commit, Zxid(1)).to_bytes());
-    let mut receiver = receive::Receiver::new(Box::new(waiting), BytesMut::new(), true);
+    let mut receiver = receive::Receiver::new(Box::new(waiting), BytesMut::new(), true, Arc::default());
     let shared = Arc::clone(&leader.links.shared);
     let mut reading = std::pin::pin!(receiver.run(&shared, link));
     let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
@@ -446,4 +446,27 @@ async fn an_address_that_delivered_nothing_goes_last() {
     leader.links.send(down, commit(1));
     learner.packets().await;
     assert_eq!(history.delay(([127, 0, 0, 1], leader.port).into(), LIMIT), None);
+}
+
+#[tokio::test]
+async fn links_between_oxkeeper_members_give_signs_of_life_by_themselves() {
+    use crate::peer::{Ping, Pong, Round};
+    let (mut leader, mut learner) = pair();
+    let up = LinkId(1);
+    let down = linked(&mut leader, &mut learner, up).await;
+    let ping = Ping { round: Round(1), interval: Duration::from_millis(100), vouched: None }.to_packet();
+    let pong = Packet::bare(PacketKind::Ping, Pong { round: Round(1), is_native: true }.to_zxid());
+    leader.links.send(down, LinkOut::Bytes(ping.to_bytes()));
+    assert_eq!(learner.packets().await, [ping]);
+    learner.links.send(up, LinkOut::Bytes(pong.to_bytes()));
+    // A keep-alive may precede the answer.
+    loop {
+        match leader.event().await {
+            LinkEvent::Packets { packets, .. } if packets.contains(&pong) => break,
+            LinkEvent::Packets { .. } | LinkEvent::Progress { .. } => {}
+            other => panic!("{other:?}"),
+        }
+    }
+    assert!(matches!(leader.event().await, LinkEvent::Progress { link } if link == down));
+    assert!(matches!(learner.event().await, LinkEvent::Progress { link } if link == up));
 }

@@ -97,7 +97,7 @@ pub enum LinkEvent {
         /// To be dropped when they are handled.
         charge: Charge,
     },
-    /// A stream or a snapshot moves on, in either direction.
+    /// A stream or a snapshot moves on, in either direction; or a keep-alive or part of a packet has arrived.
     Progress {
         /// Over which link.
         link: LinkId,

@@ -1,7 +1,7 @@
 //! The settings of a member, and the recovered state that it starts from.
 
 use crate::config::quorum::Ensemble;
-use crate::limits::PING_INTERVAL_MS;
+use crate::limits::{DISK_PATIENCE_MS, PING_INTERVAL_MS, STALLED_BACKLOG_BYTES};
 use crate::replica::{Recovered, ReplicaConfig};
 use crate::types::{ServerId, Zxid};
 use crate::zab::leader::Pace;
@@ -29,6 +29,12 @@ pub struct MemberConfig {
     pub sync_limit: u32,
     /// The longest time between two rounds of this member's pings while it leads.
     pub ping_interval: Duration,
+    /// `peerSilenceMs`. With `None`, silence is left to `syncLimit`, and a leader with a stalled disk does not give way.
+    pub silence: Option<Duration>,
+    /// After how long without an answer the disk counts as stalled.
+    pub disk_patience: Duration,
+    /// The memory of transactions waiting for a stalled disk at which the member ends its role.
+    pub stalled_backlog: usize,
     /// `connectToLearnerMasterLimit`, in ticks. If it is 0, `initLimit` is used.
     pub connect_limit: u32,
     /// How long an election waits for a better vote once a quorum agrees (200 ms in ZooKeeper).
@@ -92,6 +98,9 @@ impl MemberConfig {
             init_limit: 10,
             sync_limit: 5,
             ping_interval: Duration::from_millis(PING_INTERVAL_MS),
+            silence: None,
+            disk_patience: Duration::from_millis(DISK_PATIENCE_MS),
+            stalled_backlog: STALLED_BACKLOG_BYTES,
             connect_limit: 10,
             finalize_wait: Duration::from_millis(200),
             min_notification: Duration::from_millis(200),

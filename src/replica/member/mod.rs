@@ -36,6 +36,7 @@
 
 mod config;
 mod context;
+mod disk_watch;
 mod electing;
 mod io;
 mod last_copy;

@@ -18,6 +18,10 @@ pub(super) enum RoleEnd {
     /// The member takes part again when there is room.
     #[error("the log has no room")]
     DiskFull,
+    #[error("the disk does not answer, and the other voters can do without this member")]
+    DiskStalled,
+    #[error("the disk does not answer, and too many transactions wait for it")]
+    DiskBacklog,
     /// The disk reports the cause separately, in [`RoleEnd::DiskError`].
     #[error("the storage failed")]
     StorageFailed,
@@ -44,6 +48,8 @@ pub(super) enum RoleEnd {
     JoinFailed { master: ServerId, phase: &'static str, cause: String },
     #[error("the connection to {master} ended during {phase}: {cause}")]
     LinkLost { master: ServerId, phase: &'static str, cause: String },
+    #[error("{0} was silent for peerSilenceMs")]
+    MasterSilent(ServerId),
     /// The protocol's learner gave up: the leader was silent, or sent a packet out of order.
     #[error("{0}")]
     LeftLeader(String),

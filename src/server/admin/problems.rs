@@ -83,6 +83,7 @@ fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)>
             "this member has no data that it may trust",
             "see whether a majority of the others serves",
         ),
+        (own.disk_stalled.get(), "the disk does not answer", "check the devices of dataDir and dataLogDir"),
         (
             own.leader_refused.get(),
             "the leader lacks committed transactions that this member has",

@@ -8,16 +8,27 @@
 
 use crate::types::ServerRole;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tracing::{info, warn};
 
 use crate::disk::Disk;
 use crate::metrics::Metrics;
+use crate::os::clock;
 use crate::peer::PacketKind;
 use crate::replica::member::RoleChange;
 use crate::storage::LogReader;
 use crate::types::{Instant, Zxid};
 use crate::zab::sites::SiteStatus;
+
+/// How often the log is reminded of a stalled disk.
+const STALL_REMINDER: Duration = Duration::from_secs(30);
+
+/// A disk that does not answer.
+struct Stall {
+    noticed: Instant,
+    next_warning: Instant,
+}
 
 /// Counts what passes between a member and the world.
 pub struct Figures {
@@ -33,6 +44,7 @@ pub struct Figures {
     committed: Zxid,
     /// There are no data here that may be trusted.
     relearns: bool,
+    stall: Option<Stall>,
 }
 
 impl Figures {
@@ -41,7 +53,7 @@ impl Figures {
         metrics.looking_count.inc();
         let (away, looking) = (Some(now), Some(now));
         let (role, committed) = (ServerRole::Looking, Zxid::ZERO);
-        Figures { metrics, role, away, looking, syncing: None, committed, relearns: false }
+        Figures { metrics, role, away, looking, syncing: None, committed, relearns: false, stall: None }
     }
 
     /// The role changed, or its service began.
@@ -136,6 +148,28 @@ impl Figures {
         !relearns
     }
 
+    /// Reports a disk that does not answer, for as long as that lasts.
+    pub fn disk_stalled(&mut self, is_stalled: bool) {
+        if is_stalled {
+            let now = clock::mono();
+            let stall = self.stall.get_or_insert(Stall { noticed: now, next_warning: now });
+            if now >= stall.next_warning {
+                stall.next_warning = now + STALL_REMINDER;
+                self.metrics.own.disk_stalled.set(1);
+                warn!(
+                    "disk: a write has not been answered; this member acknowledges nothing and cannot become the leader \
+                     until it is: check the devices of dataDir and dataLogDir"
+                );
+            }
+        } else if let Some(stall) = self.stall.take() {
+            self.metrics.own.disk_stalled.set(0);
+            info!(
+                "disk: it answers again, {} ms after the first warning",
+                (clock::mono() - stall.noticed).as_millis()
+            );
+        }
+    }
+
     /// Whether the member refuses a leader that lacks committed transactions.
     pub fn refuses_leader(&self, refuses: bool) {
         self.metrics.own.leader_refused.set(refuses.into());
@@ -189,6 +223,16 @@ mod tests {
         assert_eq!(metrics.proposal_count.get(), 0, "it follows");
         figures.role(&change(ServerRole::Looking, false), at(400));
         assert_eq!(metrics.looking_count.get(), 2);
+    }
+
+    #[test]
+    fn a_stalled_disk_is_shown_while_it_lasts() {
+        let metrics = Arc::new(Metrics::default());
+        let mut figures = Figures::new(metrics.clone(), Instant::default());
+        for is_stalled in [false, true, true, false, true] {
+            figures.disk_stalled(is_stalled);
+            assert_eq!(metrics.own.disk_stalled.get(), u64::from(is_stalled));
+        }
     }
 
     #[test]

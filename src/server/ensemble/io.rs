@@ -198,6 +198,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         if self.figures.relearns(member.relearns()) {
             self.figures.count_damaged_sets(&self.log);
         }
+        self.figures.disk_stalled(member.is_disk_stalled());
         self.figures.refuses_leader(member.refuses_leader());
         if let Some(sites) = member.site_status() {
             self.figures.sites(&sites);

@@ -22,6 +22,7 @@ use crate::config::quorum::MemberKind;
 use crate::config::settings;
 use crate::driver::MemberRules;
 use crate::error::ExitCode;
+use crate::limits::DISK_PATIENCE_MS;
 use crate::limits::SUBMITTED_PACKETS;
 use crate::metrics::{Step, StepStart};
 use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
@@ -84,7 +85,13 @@ fn kept(settings: &Settings) -> KeptConfig<RealDisk> {
 pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> MemberConfig {
     let quorum = &settings.quorum;
     let millis = |ms: u32| Duration::from_millis(u64::from(ms));
+    let silence = quorum.peer_silence.map(millis);
+    // With `flushDelay`, a healthy disk answers that much later.
+    let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_PATIENCE_MS))
+        + Duration::from_millis(settings.storage.flush_delay);
     MemberConfig {
+        silence,
+        disk_patience,
         last_seen: quorum.last_seen.clone(),
         second_site: quorum.second_site.clone(),
         init_limit: quorum.init_limit,

@@ -20,6 +20,7 @@ impl Leader {
             Stage::Serving => self.next_half_tick.min(self.rounds.next_regular),
             _ => self.next_half_tick.min(self.stage_ends),
         };
+        let next = self.quorum_silence_due().map_or(next, |due| next.min(due));
         let next = self.flow.held_until.map_or(next, |until| next.min(until));
         self.hand_over.as_ref().map_or(next, |h| next.min(h.ends))
     }
@@ -36,6 +37,7 @@ impl Leader {
         if now >= self.next_half_tick && self.stage != Stage::Over {
             self.half_tick(now);
         }
+        self.check_quorum_silence(now);
         if now >= self.rounds.next_regular && self.stage == Stage::Serving {
             self.begin_regular_round(now);
         }

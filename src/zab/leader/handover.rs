@@ -14,7 +14,7 @@ use super::peers::Stage as At;
 use super::{Leader, LeaderOutput, Stage, ToLearner};
 use crate::peer::{Packet, PacketKind};
 use crate::txn::{Record, Txn, TxnHeader, kind};
-use crate::types::{Instant, LinkId, ServerId, Zxid};
+use crate::types::{Instant, LinkId, ServerId, Zxid, mutant};
 
 /// A hand-over under way.
 #[derive(Clone, Debug)]
@@ -91,6 +91,7 @@ impl Leader {
 
     /// Everything is committed and the chosen one has it: send it the one transaction more.
     pub(super) fn hand_over_advance(&mut self) {
+        let silence = self.silence_limit();
         let Some(h) = &mut self.hand_over else { return };
         let (link, end) = (h.to, self.window.end());
         let idle = self.outstanding.is_empty() && h.baton.is_none();
@@ -101,6 +102,13 @@ impl Leader {
             return self.step_down("the zxid's counter is used up: a new epoch has to begin");
         };
         h.baton = Some(zxid);
+        // The leader steps down in any case now. If the chosen member or its disk is silent, the others elect one of
+        // their own, and should not have to wait for syncLimit.
+        if let Some(silence) = silence.filter(|_| self.peers.get(link).is_some_and(|p| p.answers.is_native()))
+            && !mutant::on("frozen-successor-awaited")
+        {
+            h.ends = h.ends.min(self.now + 2 * silence);
+        }
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: h.wall_ms, kind: kind::ERROR };
         let record = Record { header, txn: Txn::Error { err: NO_EFFECT }, digest: None };
         let packet = Packet::with(PacketKind::Proposal, zxid, record.to_bytes().into());
@@ -133,7 +141,12 @@ impl Leader {
 
     pub(super) fn hand_over_timeout(&mut self, now: Instant) {
         if self.hand_over.as_ref().is_some_and(|h| now >= h.ends) {
-            self.hand_over_failed("it did not catch up within syncLimit");
+            let is_early = self.has_passed_baton() && self.config.silence.is_some();
+            self.hand_over_failed(if is_early {
+                "it did not acknowledge the last transaction in time"
+            } else {
+                "it did not catch up within syncLimit"
+            });
         }
     }
 

@@ -21,6 +21,7 @@ mod discovery;
 mod flow_control;
 mod handover;
 mod io;
+mod liveness;
 mod rounds;
 mod sync;
 
@@ -33,6 +34,7 @@ pub use rounds::ConfirmedRound;
 
 use super::peers::{self, Peer, Peers};
 use super::quorum::Quorums;
+use super::silence::SilenceTimer;
 use super::types::{Promises, Proposal};
 use super::window::Window;
 use crate::disk::Durable;
@@ -60,6 +62,8 @@ pub struct LeaderConfig {
     pub sync_limit: u32,
     /// The time between two regular rounds of pings; at most half a tick.
     pub ping_interval: Duration,
+    /// `peerSilenceMs`; `None` leaves the detection of silence to syncLimit.
+    pub silence: Option<Duration>,
     /// Send every learner a snapshot (`forceSnapshotSync`).
     pub force_snapshot: bool,
     /// May learners be brought up from the log on disk (`snapshotSizeFactor` not negative)?
@@ -132,6 +136,8 @@ pub struct Leader {
     next_half_tick: Instant,
     whole_tick: bool,
     rounds: Rounds,
+    /// For how long no quorum has been heard. It starts with the first answer of a follower that is an Oxkeeper.
+    quorum_silence: Option<SilenceTimer>,
     /// Something changed that may let proposals be committed.
     stale: bool,
     hand_over: Option<HandOver>,
@@ -180,6 +186,7 @@ impl Leader {
             next_half_tick: now + half,
             whole_tick: false,
             rounds: Rounds::default(),
+            quorum_silence: None,
             stale: false,
             hand_over: None,
             paused: None,

@@ -8,7 +8,8 @@ use super::peers::{Peer, Stage as At};
 use super::{Leader, Stage};
 use crate::peer::{Ping, Pong, Round};
 use crate::types::{Instant, LinkId, ServerId};
-use std::collections::{BTreeSet, VecDeque};
+use crate::zab::SilenceTimer;
+use std::collections::VecDeque;
 
 /// A round that a quorum of every configuration that counts has answered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -113,6 +114,9 @@ impl Leader {
     pub(super) fn handle_pong(&mut self, link: LinkId, pong: Pong, now: Instant) {
         let Some(peer) = self.peers.get_mut(link).filter(|_| pong.round <= self.rounds.last) else { return };
         peer.answers.record(pong, self.rounds.upcoming());
+        if pong.is_native && !peer.observer {
+            self.quorum_silence.get_or_insert(SilenceTimer::new(now));
+        }
         if self.rounds.confirmed.is_some_and(|confirmed| confirmed.round < pong.round) {
             self.count_answers(now);
         }
@@ -149,11 +153,6 @@ impl Leader {
         let mut answers: Vec<(Round, ServerId)> =
             followers.map(|(_, peer)| (peer.answers.round(), peer.server)).collect();
         answers.push((self.rounds.last, self.config.me));
-        answers.sort_unstable_by(|a, b| b.cmp(a));
-        let mut have = BTreeSet::new();
-        answers.into_iter().find_map(|(round, server)| {
-            have.insert(server);
-            self.quorums.holds(&have).then_some(round)
-        })
+        self.quorums.reached(answers)
     }
 }

@@ -127,6 +127,8 @@ pub enum LearnerOutput {
         /// The observer's last zxid.
         zxid: Zxid,
     },
+    /// The leader or relay has been silent for `peerSilenceMs`: leave it.
+    MasterSilent,
     /// Leave the leader, for this reason.
     Leave(String),
 }

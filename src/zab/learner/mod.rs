@@ -23,6 +23,8 @@ mod relay;
 mod sync;
 
 #[cfg(test)]
+mod ping_tests;
+#[cfg(test)]
 mod relay_tests;
 #[cfg(test)]
 mod tests;
@@ -30,6 +32,7 @@ mod tests;
 pub use io::{LearnerInput, LearnerOutput};
 pub use relay::RelayConfig;
 
+use super::silence::SilenceTimer;
 use super::types::{Promises, Proposal};
 use super::window::Window;
 use crate::config::quorum::Ensemble;
@@ -56,6 +59,8 @@ pub struct LearnerConfig {
     pub init_limit: u32,
     /// syncLimit, ticks.
     pub sync_limit: u32,
+    /// `peerSilenceMs`; `None` leaves the detection of silence to syncLimit.
+    pub silence: Option<Duration>,
     /// `reconfigEnabled`.
     pub reconfig: bool,
     /// The own history is not to be trusted: ask for all of it, which a log that ends with -1 does.
@@ -100,6 +105,7 @@ pub struct Learner {
     stage: Stage,
     epoch: u32,
     heard: Instant,
+    silence: SilenceTimer,
     pings: Pings,
     /// The last transaction that was appended, durable or not.
     last: Zxid,
@@ -128,6 +134,7 @@ impl Learner {
             stage: Stage::Registering,
             epoch: 0,
             heard: now,
+            silence: SilenceTimer::new(now),
             pings: Pings::default(),
             last: *promises.last.get(),
             told: window.end(),
@@ -154,10 +161,12 @@ impl Learner {
             }
             LearnerInput::Packet(packet) => {
                 self.heard = now;
+                self.silence.heard(now);
                 self.arrived(packet)
             }
             LearnerInput::Progress => {
                 self.heard = now;
+                self.handle_progress(now);
                 Ok(())
             }
             LearnerInput::SnapshotReceived(zxid) => self.snapshot_received(zxid),
@@ -246,7 +255,8 @@ impl Learner {
             Stage::Serving => {
                 let silent = self.heard + self.config.tick * self.config.sync_limit;
                 let relay = self.relay.as_ref().and_then(Relay::poll_timeout);
-                Some(relay.map_or(silent, |at| at.min(silent)))
+                let check = self.silence_limit().map(|limit| self.silence.due(limit));
+                [Some(silent), relay, check].into_iter().flatten().min()
             }
             _ => Some(self.heard + self.config.tick * self.config.init_limit),
         }
@@ -266,6 +276,7 @@ impl Learner {
         } else if now >= due {
             return self.leave(format!("the leader was silent for {name}"));
         }
+        self.check_silence(now);
         if self.stage == Stage::Serving {
             self.relay_timeout(now);
         }

@@ -1,9 +1,10 @@
 //! A learner's answers to pings, and what the leader's pings prove in return.
 
-use super::{Learner, LearnerOutput};
+use super::{Learner, LearnerOutput, Stage};
 use crate::limits::{PENDING_ANSWERS, TOUCHES_A_STEP};
-use crate::peer::{Packet, PacketKind, Ping, Pong, Round, Touch};
-use crate::types::{Instant, Zxid};
+use crate::peer::{KEEP_ALIVE, Packet, PacketKind, Ping, Pong, Round, Touch};
+use crate::types::{Instant, Zxid, mutant};
+use crate::zab::silence::peer_limit;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -65,6 +66,29 @@ impl Learner {
     /// relay. It is always `None` unless [`Learner::has_native_leader`].
     pub fn confirmed(&self) -> Option<Instant> {
         self.pings.confirmed
+    }
+
+    /// Only an Oxkeeper promises frequent pings. It names their interval, so the two members' settings may differ.
+    pub(super) fn silence_limit(&self) -> Option<Duration> {
+        Some(peer_limit(self.config.silence?, self.pings.last?.interval))
+    }
+
+    /// Leaves a silent leader. That does not depose it: it keeps leading for as long as a quorum of the others follows.
+    pub(super) fn check_silence(&mut self, now: Instant) {
+        let Some(limit) = self.silence_limit() else { return };
+        self.silence.check(limit, now);
+        if self.silence.has_lasted(1) && !mutant::on("silent-leader-awaited") {
+            self.stage = Stage::Over;
+            self.out.push_back(LearnerOutput::MasterSilent);
+        }
+    }
+
+    /// Part of a large packet has arrived. The pings are queued behind it, so the leader is sent a sign of life unasked.
+    pub(super) fn handle_progress(&mut self, now: Instant) {
+        self.silence.heard(now);
+        if self.has_native_leader() {
+            self.send(KEEP_ALIVE);
+        }
     }
 
     pub(super) fn handle_ping(&mut self, packet: &Packet) {

@@ -11,7 +11,7 @@ use crate::zab::leader::ToLearner;
 use crate::zab::types::LogView;
 use bytes::Bytes;
 
-const A: LinkId = LinkId(2);
+pub(super) const A: LinkId = LinkId(2);
 const B: LinkId = LinkId(4);
 const NOTHING: [&str; 0] = [];
 
@@ -20,7 +20,7 @@ fn config() -> RelayConfig {
     RelayConfig { force_snapshot: false, from_log: true, max_snap_syncs: 1, max_diff_syncs: 2, text }
 }
 
-fn rig() -> Rig {
+pub(super) fn rig() -> Rig {
     Rig::relaying(config())
 }
 
@@ -43,7 +43,7 @@ impl Rig {
     }
 
     /// An observer that serves.
-    fn observed(&mut self, link: LinkId, id: i64) {
+    pub(super) fn observed(&mut self, link: LinkId, id: i64) {
         self.registers(link, id, z(3, 2));
         let told = self.from(link, Packet::bare(PacketKind::Ack, z(5, 0)));
         assert_eq!(told, [format!("{}< UpToDate 0xffffffffffffffff", link.0)]);

@@ -57,6 +57,8 @@ pub enum What {
     DiskFails { who: Who, op: u64 },
     /// Every disk operation takes longer.
     Stall { who: Who, extra: Time },
+    /// The disk completes no write until the fault ends.
+    Freeze { who: Who },
     /// The process dies and its disk is emptied.
     Wipe { who: Who },
     /// All processes die, and all disks but one with the whole history are emptied. The members start in any order, and

@@ -200,6 +200,7 @@ impl Member {
                     init_limit: 10,
                     sync_limit: 5,
                     ping_interval: TICK / 2,
+                    silence: None,
                     force_snapshot: false,
                     from_log: true,
                     max_snap_syncs: 10,
@@ -219,6 +220,7 @@ impl Member {
                     tick: TICK,
                     init_limit: 10,
                     sync_limit: 5,
+                    silence: None,
                     reconfig: false,
                     relearn: false,
                     relay: None,
@@ -407,7 +409,7 @@ impl Member {
                 self.ops.push_back(Op::Install(history));
             }
             LearnerOutput::Serve { epoch } => self.settle(PeerState::Following, epoch),
-            LearnerOutput::Leave(_) => {
+            LearnerOutput::Leave(_) | LearnerOutput::MasterSilent => {
                 if let Part::Following { link: Some(link), .. } = self.part {
                     self.outputs.push_back(Output::Send(link, Frame::Closed));
                 }

@@ -71,6 +71,7 @@ impl Leads {
             init_limit: 10,
             sync_limit: 5,
             ping_interval: Duration::from_millis(500),
+            silence: None,
             force_snapshot: false,
             from_log: true,
             max_snap_syncs: 10,

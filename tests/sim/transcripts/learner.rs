@@ -53,6 +53,7 @@ impl Learns {
             tick: Duration::from_millis(1000),
             init_limit: 10,
             sync_limit: 5,
+            silence: None,
             reconfig: false,
             relearn: false,
             relay: None,
@@ -140,6 +141,7 @@ fn show(output: LearnerOutput) -> String {
         LearnerOutput::Serve { epoch } => format!("serves in epoch {epoch}"),
         LearnerOutput::Revalidated(r) => format!("session {} lives: {}", r.session, r.valid),
         LearnerOutput::Synced => "answers a sync".to_owned(),
+        LearnerOutput::MasterSilent => "leaves a silent leader".to_owned(),
         LearnerOutput::WantTouches { zxid } => format!("is asked for its sessions at {}", shown(zxid)),
         LearnerOutput::ConfigSeen(e) => format!("configuration {:x} is proposed", e.version),
         LearnerOutput::ConfigActive { ensemble, .. } => {

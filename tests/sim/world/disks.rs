@@ -80,6 +80,11 @@ impl World {
     pub(super) fn work(&mut self, who: Who) {
         let machine = &mut self.machines[who];
         let Some(p) = &mut machine.process else { return };
+        // Like a real disk thread, this one notices a frozen device only when it has something to write.
+        let writes = p.queue.iter().any(|op| !matches!(op, DiskOp::Settle | DiskOp::Committed(_)));
+        if writes && self.heap.now() < machine.frozen_until {
+            return self.heap.at(machine.frozen_until, Event::Work { who, life: machine.life });
+        }
         let mut ops = std::mem::take(&mut p.queue);
         let searches = ops.iter().filter(|op| matches!(op, DiskOp::Find { .. })).count() as u64;
         let before = machine.disk.bytes_read();

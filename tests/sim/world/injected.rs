@@ -77,6 +77,7 @@ impl World {
                 }
             }
             What::Stall { who, extra } => self.machines[who].stall = extra,
+            What::Freeze { who } => self.machines[who].frozen_until = self.heap.now() + lasts,
             What::Wipe { who } => self.wipe(who, lasts),
             What::WipeMajority => self.wipe_majority(lasts),
             What::LastCopyStartsFirst { power } => self.start_last_copy_first(power, lasts),

@@ -13,6 +13,7 @@ use crate::clients::Phase;
 use crate::heap::{SECOND, Time};
 use crate::history::dump;
 use crate::net::Who;
+use crate::plan::Expect;
 use oxkeeper::types::ServerRole;
 
 /// An election with its back-off.
@@ -65,6 +66,27 @@ impl World {
             if since.is_some_and(|since| now - since > limit) {
                 self.must(Some(format!("{} has not served for more than {} s", id(who), limit / SECOND)));
             }
+        }
+    }
+
+    /// Runs up to each of the plan's expectations in turn, and checks it.
+    pub(super) fn check_expectations(&mut self) {
+        for (at, expected) in self.plan.expectations.clone() {
+            self.until(at);
+            let pages = &self.book.pages;
+            let leaders = &self.book.leaders;
+            let is_met = match expected {
+                Expect::Leaders(count) => {
+                    let latest = leaders.keys().max().copied();
+                    let serving =
+                        pages.iter().filter(|page| page.serving && Some(page.epoch) == latest).count();
+                    leaders.len() == count && serving * 2 > self.plan.shape.voters
+                }
+                Expect::Serves(who) => pages[who].serving,
+                Expect::Away(who) => !pages[who].serving,
+            };
+            let failure = (!is_met).then(|| format!("{expected:?} is not met; the leaders were {leaders:?}"));
+            self.must(failure);
         }
     }
 

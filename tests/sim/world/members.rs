@@ -52,6 +52,8 @@ pub struct Machine {
     pub drift: i64,
     /// What every disk operation takes more.
     pub stall: Time,
+    /// Until then its disk completes no write.
+    pub frozen_until: Time,
     /// The process dies with the disk operation of this number.
     pub dies_at: Option<u64>,
     /// Which image of its disk the next loss of power leaves; `None` draws one.
@@ -113,6 +115,7 @@ impl Machine {
             wall: 0,
             drift: 0,
             stall: 0,
+            frozen_until: 0,
             dies_at: None,
             image: None,
             fails_at: None,
@@ -287,6 +290,7 @@ impl World {
         config.tick = Duration::from_nanos(TICK);
         (config.init_limit, config.sync_limit) = (INIT_LIMIT, SYNC_LIMIT);
         config.window = self.plan.shape.window;
+        self.plan.shape.liveness.configure(who, &mut config);
         config.self_repair = true;
         if self.plan.shape.guards_data {
             config.empty_wait = config.tick * INIT_LIMIT;

@@ -298,6 +298,7 @@ impl World {
         if self.plan.shape.load.is_some() {
             self.heap.at(crowd::BEGINS, Event::Load);
         }
+        self.check_expectations();
         self.until(self.plan.length);
         self.finish_promotion();
         match self.last_copy {

@@ -121,6 +121,11 @@ impl Leading {
         matches!(self.service, Service::Serving).then(|| self.leader.epoch())
     }
 
+    /// See [`Leader::is_dispensable`].
+    pub fn is_dispensable(&self, patience: Duration, now: Now) -> bool {
+        self.leader.is_dispensable(patience, now.mono)
+    }
+
     pub fn delayed_inputs(&self) -> usize {
         self.delayed_inputs.len()
     }
@@ -446,6 +451,7 @@ fn leader_config(cx: &Context) -> LeaderConfig {
         init_limit: config.init_limit,
         sync_limit: config.sync_limit,
         ping_interval: config.ping_interval.min(config.tick / 2),
+        silence: config.silence,
         force_snapshot: config.force_snapshot,
         from_log: config.snapshot_size_factor >= 0.0,
         max_snap_syncs: config.max_snap_syncs,

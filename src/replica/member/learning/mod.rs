@@ -194,7 +194,7 @@ impl Learning {
             }
             MemberInput::LinkDown { link, why } if link == uplink => return self.uplink_lost(why, cx, now),
             MemberInput::LinkUp { link } if link == uplink => {
-                self.uplink.connected();
+                self.uplink.connected(now.mono);
                 LearnerInput::Linked
             }
             MemberInput::Progress { link } if link == uplink => LearnerInput::Progress,
@@ -361,6 +361,13 @@ impl Learning {
             }
             LearnerOutput::HangUp { link, why } => cx.outbox.hang_up(link, why),
             LearnerOutput::FindInLog { link, zxid } => cx.outbox.disk(DiskOp::Find { link, zxid }),
+            LearnerOutput::MasterSilent => {
+                // Its election connection looks intact, but the election must not wait for its vote.
+                if !mutant::on("silent-vote-awaited") {
+                    cx.election.lost(self.uplink.master(), now.mono);
+                }
+                return Err(RoleEnd::MasterSilent(self.uplink.master()));
+            }
             LearnerOutput::Leave(why) => return Err(RoleEnd::LeftLeader(why)),
         }
         Ok(())
@@ -440,6 +447,7 @@ fn learner_config(is_observer: bool, cx: &Context) -> LearnerConfig {
         tick: config.tick,
         init_limit: config.init_limit,
         sync_limit: config.sync_limit,
+        silence: config.silence,
         reconfig: config.replica.reconfig_enabled,
         relearn: cx.history.abstains(),
         relay: relays.then(|| RelayConfig {

@@ -4,7 +4,7 @@
 //! before the first packet, is therefore dialled again for a while. Once a packet has arrived, losing the link ends the role.
 
 use super::masters::Choice;
-use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES, REDIAL_LEADER_MS};
+use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES, LEADER_RESIGNED_MS, REDIAL_LEADER_MS};
 use crate::replica::member::config::MemberConfig;
 use crate::replica::member::links::Outbox;
 use crate::types::{Instant, LinkId, ServerId, mutant};
@@ -15,7 +15,8 @@ enum State {
     /// The next attempt begins at this time.
     Waiting(Instant),
     Dialling,
-    Connected,
+    /// Since this time.
+    Connected(Instant),
 }
 
 /// What the passing of time means for the link.
@@ -95,9 +96,9 @@ impl Uplink {
         self.attempts += 1;
     }
 
-    pub fn connected(&mut self) {
+    pub fn connected(&mut self, now: Instant) {
         if self.state == State::Dialling {
-            self.state = State::Connected;
+            self.state = State::Connected(now);
         }
     }
 
@@ -113,7 +114,10 @@ impl Uplink {
         // A follower opens its port for observers only after it has synchronized, so it is given all attempts.
         let is_wrong_leader =
             !self.is_relayed && at >= self.redial_deadline && !mutant::on("wrong-leader-kept");
-        let is_overdue = at >= self.connect_deadline || is_wrong_leader;
+        // A leader that kept the connection open for a while was not late. It has given up, or has lost the election.
+        let has_resigned = !self.is_relayed
+            && matches!(self.state, State::Connected(since) if now.since(since) >= Duration::from_millis(LEADER_RESIGNED_MS));
+        let is_overdue = at >= self.connect_deadline || is_wrong_leader || has_resigned;
         if self.has_received || self.attempts >= DIAL_TRIES || is_overdue {
             return false;
         }
@@ -134,7 +138,7 @@ impl Uplink {
         match self.state {
             State::Waiting(at) => at,
             State::Dialling => self.connect_deadline.min(protocol),
-            State::Connected => protocol,
+            State::Connected(_) => protocol,
         }
     }
 }

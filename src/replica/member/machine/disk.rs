@@ -15,6 +15,7 @@ use crate::zab::learner::LearnerInput;
 
 impl Member {
     pub(super) fn handle_disk(&mut self, done: DiskDone, now: Now) {
+        self.disk_watch.answered(&done, now.mono);
         match done {
             DiskDone::Logged { durable, state, waiting, .. } => {
                 if let Some(upto) = durable {

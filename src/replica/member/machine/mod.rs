@@ -5,10 +5,12 @@
 
 mod disk;
 mod sites;
+mod stall;
 mod transitions;
 
 use super::config::{MemberConfig, MemberStart};
 use super::context::Context;
+use super::disk_watch::DiskWatch;
 use super::electing::Electing;
 use super::io::{MemberInput, MemberOutput};
 use super::last_copy::{Committed, History};
@@ -60,6 +62,7 @@ pub struct Member {
     cx: Context,
     masters: Masters,
     storage: StorageHealth,
+    disk_watch: DiskWatch,
 }
 
 impl Member {
@@ -92,7 +95,9 @@ impl Member {
             electing.schedule_election(&mut cx, now);
         }
         let phase = Phase::Electing(electing);
-        let mut member = Member { phase, cx, masters: Masters::default(), storage: StorageHealth::new() };
+        let disk_watch = DiskWatch::new(cx.config.disk_patience, now.mono);
+        let mut member =
+            Member { phase, cx, masters: Masters::default(), storage: StorageHealth::new(), disk_watch };
         member.process_outputs(now);
         member
     }
@@ -131,6 +136,7 @@ impl Member {
     /// Does the work that is due.
     pub fn timeout(&mut self, now: Now) {
         self.cx.node.close_overdue(now);
+        self.check_disk_stall(now);
         match &mut self.phase {
             Phase::Electing(electing) => {
                 let readiness = electing.timeout(&mut self.cx, now);
@@ -159,12 +165,17 @@ impl Member {
             Phase::Learning(learning) => learning.poll_timeout(&self.cx),
         };
         let phase = self.cx.node.hold_deadline().map_or(phase, |deadline| deadline.min(phase));
+        let phase = self.disk_watch.poll_timeout().map_or(phase, |check| phase.min(check));
         self.cx.second_site.get().map_or(phase, |sites| phase.min(sites.poll_timeout()))
     }
 
     /// The next output. Small packets come last, joined into one item per link.
     pub fn poll_output(&mut self) -> Option<MemberOutput> {
-        self.cx.outbox.pop()
+        let output = self.cx.outbox.pop();
+        if let Some(MemberOutput::Disk(op)) = &output {
+            self.disk_watch.submitted(op);
+        }
+        output
     }
 
     fn handle_notification(&mut self, from: ServerId, note: &Notification, now: Now) {
@@ -210,7 +221,13 @@ impl Member {
 
     fn handle_link(&mut self, input: MemberInput, now: Now) {
         match &mut self.phase {
-            Phase::Electing(electing) => electing.handle_link(input, &mut self.cx),
+            Phase::Electing(electing) => match input {
+                // This learner elected the member before it gave way, and would wait here for initLimit.
+                MemberInput::LinkAccepted { link, .. } if self.disk_watch.is_stalled() => {
+                    self.cx.outbox.hang_up(link, "the disk does not answer".into());
+                }
+                input => electing.handle_link(input, &mut self.cx),
+            },
             Phase::Leading(leading) => leading.handle_link(input, &mut self.cx, now),
             Phase::Learning(learning) => {
                 if let Err(cause) = learning.handle_link(input, &mut self.cx, now) {
@@ -222,6 +239,7 @@ impl Member {
 
     /// Passes messages between the parts until none of them has an output left.
     fn process_outputs(&mut self, now: Now) {
+        self.disk_watch.set_time(now.mono);
         let mut source = match &mut self.phase {
             Phase::Electing(_) => SyncSource::Nobody,
             Phase::Leading(leading) => leading.sync_source(),

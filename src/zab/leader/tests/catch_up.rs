@@ -49,7 +49,7 @@ fn what_is_written_during_a_snapshot_comes_from_the_log_and_newleader_behind_it(
     ];
     assert_eq!(rig.sent(), rest);
     assert_eq!(rig.propose(z(5, 96)), ["2< Proposal 0x500000060", "4< Proposal 0x500000060"]);
-    assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff"]);
+    assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff", "2< Ping 0x2", "4< Ping 0x2"]);
     rig.say(LeaderInput::Logged(durable(z(5, 96))));
     assert_eq!(rig.ack(B, z(5, 96)).last().unwrap(), "commit 0x500000060", "it counts");
 }
@@ -72,7 +72,13 @@ fn who_does_not_read_behind_newleader_gets_the_rest_from_the_log_and_serves_afte
     assert_eq!(commits, expected, "commits of what it was sent, then the log");
     assert_eq!(rig.ack(B, z(5, 0)), [""; 0], "it lacks what clients wrote");
     assert_eq!(rig.write(5..=5), [""; 0]);
-    let rest = ["4< Proposal 0x500000005", "4< Commit 0x500000005", "4< UpToDate 0xffffffffffffffff"];
+    let rest = [
+        "4< Proposal 0x500000005",
+        "4< Commit 0x500000005",
+        "4< UpToDate 0xffffffffffffffff",
+        "2< Ping 0x2",
+        "4< Ping 0x2",
+    ];
     assert_eq!(rig.sent(), rest);
     assert_eq!(rig.write(6..=6), ["4< Proposal 0x500000006", "4< Commit 0x500000006"]);
 }
@@ -82,7 +88,7 @@ fn who_has_read_everything_before_newleader_needs_no_log() {
     let mut rig = writing();
     rig.join(B, PacketKind::FollowerInfo, 3, z(3, 2));
     assert_eq!(rig.write(1..=3).len(), 6, "the queue is full, and nothing is written any more");
-    assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff"]);
+    assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff", "2< Ping 0x2", "4< Ping 0x2"]);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod flow_control;
+mod rounds;
 mod service;
 
 use super::*;
@@ -68,6 +69,7 @@ impl Rig {
             init_limit: 10,
             sync_limit: 5,
             ping_interval: TICK / 2,
+            silence: None,
             force_snapshot: false,
             from_log: true,
             max_snap_syncs: 1,
@@ -215,7 +217,7 @@ fn an_epoch_is_opened_and_established() {
     assert_eq!(rig.ack(A, z(7, 0)), [""; 0], "the leader's own epoch is not durable");
     assert_eq!(
         rig.say(LeaderInput::Current(durable(7))),
-        ["established 7", "2< UpToDate 0xffffffffffffffff"]
+        ["established 7", "2< UpToDate 0xffffffffffffffff", "2< Ping 0x1"]
     );
     assert_eq!(rig.ack(A, z(7, 0)), [""; 0], "the second one");
 }
@@ -283,7 +285,7 @@ fn a_proposal_goes_to_every_learner_whose_stream_has_begun() {
     );
     rig.say(LeaderInput::Logged(durable(z(5, 2))));
     assert_eq!(rig.ack(A, z(5, 1)), ["2< Commit 0x500000001", "4< Commit 0x500000001", "commit 0x500000001"]);
-    assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff"]);
+    assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff", "2< Ping 0x2", "4< Ping 0x2"]);
     let both = ["2< Commit 0x500000002", "4< Commit 0x500000002", "commit 0x500000002"];
     assert_eq!(rig.ack(B, z(5, 2)), both);
 }
@@ -307,7 +309,7 @@ fn commits_need_a_quorum_and_go_in_order() {
 fn observers_are_informed_and_not_counted() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     rig.join(B, PacketKind::ObserverInfo, 9, z(3, 2));
-    assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff"]);
+    assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff", "2< Ping 0x2", "4< Ping 0x2"]);
     assert_eq!(rig.propose(z(5, 1)), ["2< Proposal 0x500000001"]);
     assert_eq!(rig.ack(B, z(5, 1)), [""; 0]);
     rig.say(LeaderInput::Logged(durable(z(5, 1))));

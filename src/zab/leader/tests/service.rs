@@ -64,6 +64,8 @@ fn a_proposal_may_be_acknowledged_before_newleader_and_counts_after_it() {
     assert_eq!(rig.ack(B, z(5, 1)), [""; 0], "it has not adopted the epoch");
     let counted = [
         "4< UpToDate 0xffffffffffffffff",
+        "2< Ping 0x2",
+        "4< Ping 0x2",
         "2< Commit 0x500000001",
         "4< Commit 0x500000001",
         "commit 0x500000001",
@@ -78,7 +80,7 @@ fn a_proposal_may_be_acknowledged_before_newleader_and_counts_after_it() {
 fn a_pause_of_the_leader_is_no_silence_of_its_learners() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     rig.propose(z(5, 1));
-    assert_eq!(rig.pass(60_000), ["2< Ping 0x500000001"], "it could not ask them");
+    assert_eq!(rig.pass(60_000), ["2< Ping 0x2"], "it could not ask them");
     assert_eq!(rig.wait(4_000).len(), 8, "pings alone");
     let late = rig.wait(1_500);
     assert!(late.iter().any(|line| line.starts_with("2 closed: ")), "they are silent now: {late:?}");
@@ -96,7 +98,7 @@ fn the_counter_never_carries_into_the_epoch() {
 #[test]
 fn silence_ends_connections_and_a_lost_quorum_ends_the_leader() {
     let mut rig = Rig::serving(&[1, 2, 3]);
-    assert_eq!(rig.pass(500), ["2< Ping 0x500000000"]);
+    assert_eq!(rig.pass(500), ["2< Ping 0x2"]);
     rig.packet(A, Packet::with(PacketKind::Ping, z(5, 0), Bytes::new()));
     let mut out = Vec::new();
     for _ in 0..14 {

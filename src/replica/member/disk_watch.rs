@@ -1,0 +1,246 @@
+//! Noticing that the disk has stopped answering.
+//!
+//! The disk answers operations in order, so it is stalled when the oldest unanswered operation is one that should be
+//! quick and nothing at all has been answered for a while. Loading or copying a database may take minutes on a healthy
+//! disk, and is never judged.
+
+use crate::replica::{DiskDone, DiskOp};
+use crate::types::{Instant, Zxid};
+use crate::zab::SilenceTimer;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// An estimate of the memory that a waiting transaction takes in addition to its bytes.
+const APPEND_OVERHEAD: usize = 256;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Pending {
+    Append {
+        zxid: Zxid,
+        bytes: usize,
+    },
+    Epoch,
+    Settle,
+    /// An operation whose duration depends on the size of the database.
+    Long,
+}
+
+#[derive(Debug)]
+pub(super) struct DiskWatch {
+    patience: Duration,
+    /// The unanswered operations, oldest first.
+    pending: VecDeque<Pending>,
+    /// The memory that the pending appends take.
+    backlog: usize,
+    /// Counts from the last answer, or from the moment at which an idle disk was given work.
+    timer: SilenceTimer,
+    /// The time of the member's current step.
+    now: Instant,
+    was_last_write_slow: bool,
+    /// A failed disk answers nothing any more, and has said so.
+    has_failed: bool,
+}
+
+impl DiskWatch {
+    pub fn new(patience: Duration, now: Instant) -> DiskWatch {
+        DiskWatch {
+            patience,
+            pending: VecDeque::new(),
+            backlog: 0,
+            timer: SilenceTimer::new(now),
+            now,
+            was_last_write_slow: false,
+            has_failed: false,
+        }
+    }
+
+    /// Sets the time at which the next operations are submitted.
+    pub fn set_time(&mut self, now: Instant) {
+        self.now = now;
+    }
+
+    pub fn submitted(&mut self, op: &DiskOp) {
+        let pending = match op {
+            _ if self.has_failed => return,
+            DiskOp::Append(proposal) => {
+                let bytes = proposal.bytes.len() + APPEND_OVERHEAD;
+                self.backlog += bytes;
+                Pending::Append { zxid: proposal.zxid, bytes }
+            }
+            DiskOp::Accepted(_) | DiskOp::Current(_) => Pending::Epoch,
+            DiskOp::Settle => Pending::Settle,
+            DiskOp::Truncate(_)
+            | DiskOp::Install { .. }
+            | DiskOp::Preserve(_)
+            | DiskOp::Copy(_)
+            | DiskOp::CopyIfPossible(_)
+            | DiskOp::KeepTail(_)
+            | DiskOp::Keep(_) => Pending::Long,
+            // The first is never answered, and the second is carried out by another thread.
+            DiskOp::Committed(_) | DiskOp::Find { .. } => return,
+        };
+        if self.pending.is_empty() {
+            self.timer = SilenceTimer::new(self.now);
+        }
+        self.pending.push_back(pending);
+    }
+
+    pub fn answered(&mut self, done: &DiskDone, now: Instant) {
+        if matches!(
+            done,
+            DiskDone::Accepted(_) | DiskDone::Current(_) | DiskDone::Logged { durable: Some(_), .. }
+        ) {
+            self.was_last_write_slow = self.is_stalled();
+        }
+        match done {
+            DiskDone::Found { .. } => return,
+            DiskDone::Logged { durable, .. } => {
+                let upto = durable.map(|durable| *durable.get());
+                let is_logged =
+                    |op: &&Pending| matches!(op, Pending::Append { zxid, .. } if Some(*zxid) <= upto);
+                self.remove(self.pending.iter().take_while(is_logged).count());
+            }
+            DiskDone::Accepted(_) | DiskDone::Current(_) => self.remove_through(Pending::Epoch),
+            // This also removes the operations that were given up for lack of room.
+            DiskDone::Settled { .. } => self.remove_through(Pending::Settle),
+            DiskDone::Reloaded { .. }
+            | DiskDone::NotTruncated(_)
+            | DiskDone::Preserved(_)
+            | DiskDone::TailKept(_)
+            | DiskDone::Kept(_) => {
+                if let Some(at) = self.pending.iter().position(|op| *op == Pending::Long) {
+                    self.pending.remove(at);
+                }
+            }
+            DiskDone::Failed(_) => {
+                self.has_failed = true;
+                self.remove(self.pending.len());
+            }
+        }
+        self.timer = SilenceTimer::new(now);
+    }
+
+    fn remove_through(&mut self, answered: Pending) {
+        self.remove(self.pending.iter().position(|op| *op == answered).map_or(0, |at| at + 1));
+    }
+
+    fn remove(&mut self, count: usize) {
+        for op in self.pending.drain(..count) {
+            if let Pending::Append { bytes, .. } = op {
+                self.backlog -= bytes;
+            }
+        }
+    }
+
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.pending.front().filter(|op| **op != Pending::Long).map(|_| self.timer.due(self.patience))
+    }
+
+    pub fn timeout(&mut self, now: Instant) {
+        if self.poll_timeout().is_some() {
+            self.timer.check(self.patience, now);
+        }
+    }
+
+    pub fn is_stalled(&self) -> bool {
+        self.has_stalled_for(1)
+    }
+
+    /// Whether the disk has answered nothing for `times` the patience.
+    pub fn has_stalled_for(&self, times: u32) -> bool {
+        self.timer.has_lasted(times)
+    }
+
+    /// Whether the last write that was completed had stalled. The disk is then known to be slow, and not frozen.
+    pub fn was_last_write_slow(&self) -> bool {
+        self.was_last_write_slow
+    }
+
+    /// The memory that the transactions take which wait for the disk.
+    pub fn backlog(&self) -> usize {
+        self.backlog
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::{Durable, Synced};
+    use crate::replica::StorageState;
+    use crate::zab::Proposal;
+
+    fn watch() -> DiskWatch {
+        DiskWatch::new(Duration::from_secs(1), Instant::default())
+    }
+
+    fn durable<T>(value: T) -> Durable<T> {
+        Durable::new(value, &Synced::by_disk())
+    }
+
+    fn append(counter: u32) -> DiskOp {
+        DiskOp::Append(Proposal { zxid: Zxid::new(1, counter), bytes: vec![0; 44].into() })
+    }
+
+    fn logged(counter: u32) -> DiskDone {
+        let durable = Some(durable(Zxid::new(1, counter)));
+        DiskDone::Logged {
+            durable,
+            state: StorageState::Good,
+            snapshot_due: false,
+            written: (1, 44),
+            waiting: 0,
+        }
+    }
+
+    /// Fires the timeouts up to `ms`, and returns that time.
+    fn run_until(watch: &mut DiskWatch, ms: u64) -> Instant {
+        let end = Instant::from_millis(ms);
+        while let Some(due) = watch.poll_timeout().filter(|due| *due <= end) {
+            watch.timeout(due);
+        }
+        watch.set_time(end);
+        end
+    }
+
+    #[test]
+    fn a_stall_begins_after_the_patience_and_ends_with_any_answer() {
+        let mut watch = watch();
+        run_until(&mut watch, 5000);
+        (1..=3).for_each(|counter| watch.submitted(&append(counter)));
+        run_until(&mut watch, 5999);
+        assert!(!watch.is_stalled(), "the idle time does not count");
+        let now = run_until(&mut watch, 6000);
+        assert!(watch.is_stalled());
+        watch.answered(&logged(2), now);
+        assert!(!watch.is_stalled() && watch.was_last_write_slow());
+        assert_eq!(watch.backlog(), 300);
+        watch.answered(&logged(3), now);
+        assert!(!watch.was_last_write_slow());
+        assert_eq!(watch.poll_timeout(), None);
+    }
+
+    #[test]
+    fn a_long_operation_is_no_stall() {
+        let mut watch = watch();
+        watch.submitted(&DiskOp::Truncate(Zxid::ZERO));
+        watch.submitted(&DiskOp::Current(2));
+        let now = run_until(&mut watch, 600_000);
+        assert!(!watch.is_stalled());
+        watch.answered(&DiskDone::NotTruncated(String::new()), now);
+        run_until(&mut watch, 601_000);
+        assert!(watch.is_stalled());
+    }
+
+    #[test]
+    fn operations_that_are_never_answered_are_not_awaited() {
+        let mut watch = watch();
+        for op in [append(1), DiskOp::Current(2), DiskOp::Settle, DiskOp::Committed(Zxid::ZERO)] {
+            watch.submitted(&op);
+        }
+        watch.answered(&DiskDone::Settled { last: durable(Zxid::ZERO) }, Instant::default());
+        assert_eq!((watch.poll_timeout(), watch.backlog()), (None, 0));
+        watch.answered(&DiskDone::Failed(String::new()), Instant::default());
+        watch.submitted(&DiskOp::Settle);
+        assert_eq!(watch.poll_timeout(), None);
+    }
+}

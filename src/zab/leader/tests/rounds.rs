@@ -1,0 +1,98 @@
+//! Rounds of pings, and a quorum that falls silent.
+
+use super::*;
+use crate::peer::{Ping, Pong, Round};
+
+impl Rig {
+    /// Answers a round, and returns the pings that this causes.
+    fn pong(&mut self, link: LinkId, round: u64, is_native: bool) -> Vec<(LinkId, Ping)> {
+        let zxid = Pong { round: Round(round), is_native }.to_zxid();
+        let packet = Packet::with(PacketKind::Ping, zxid, Bytes::new());
+        self.leader.handle(LeaderInput::Packet { link, packet }, self.now);
+        self.pings()
+    }
+
+    fn pings(&mut self) -> Vec<(LinkId, Ping)> {
+        let ping = |output| match output {
+            LeaderOutput::Send { link, item: ToLearner::Packet(packet) } => {
+                Some((link, Ping::from_packet(&packet)?))
+            }
+            _ => None,
+        };
+        std::iter::from_fn(|| self.leader.poll_output()).filter_map(ping).collect()
+    }
+
+    /// What the next regular round vouches for on the link `A`.
+    fn next_vouched(&mut self) -> Option<Round> {
+        self.now = self.now + TICK / 2;
+        self.leader.timeout(self.now);
+        self.pings()[0].1.vouched
+    }
+
+    fn confirmed_round(&self) -> u64 {
+        self.leader.confirmed_round().unwrap().round.0
+    }
+}
+
+#[test]
+fn a_round_is_confirmed_by_a_quorum_with_the_time_of_its_sending() {
+    let mut rig = Rig::serving(&[1, 2, 3, 4, 5]);
+    rig.pass(500);
+    let sent = rig.now;
+    rig.now = rig.now + Duration::from_millis(300);
+    rig.pong(A, 2, true);
+    rig.pong(B, 3, false);
+    assert_eq!(rig.confirmed_round(), 0, "round 3 has not begun");
+    rig.pong(B, 2, false);
+    assert_eq!(rig.leader.confirmed_round(), Some(ConfirmedRound { round: Round(2), sent }));
+}
+
+#[test]
+fn an_observer_confirms_nothing() {
+    let mut rig = Rig::serving(&[1, 2, 3]);
+    rig.join(C, PacketKind::ObserverInfo, 9, z(3, 2));
+    rig.ack(C, z(5, 0));
+    assert_eq!(rig.pong(C, 2, true), []);
+    assert_eq!(rig.confirmed_round(), 0);
+}
+
+#[test]
+fn requests_share_the_round_after_the_one_in_flight() {
+    let mut rig = Rig::serving(&[1, 2, 3]);
+    rig.pong(A, 1, true);
+    assert_eq!(rig.leader.request_round(rig.now), Round(2));
+    assert_eq!(rig.pings().len(), 1);
+    for _ in 0..2 {
+        assert_eq!(rig.leader.request_round(rig.now), Round(3));
+        assert_eq!(rig.pings(), []);
+    }
+    assert_eq!(rig.pong(A, 2, true)[0].1.round, Round(3));
+    assert_eq!(rig.pong(A, 3, true), []);
+    assert_eq!(rig.confirmed_round(), 3);
+}
+
+#[test]
+fn an_answer_is_vouched_for_once_a_later_round_is_confirmed() {
+    let mut rig = Rig::serving(&[1, 2, 3, 4, 5]);
+    assert_eq!(rig.pong(A, 1, true), []);
+    let first = rig.pong(B, 1, true);
+    assert_eq!(first.iter().map(|(_, ping)| ping.vouched).collect::<Vec<_>>(), [Some(Round::NEWLEADER); 2]);
+    assert_eq!(rig.next_vouched(), Some(Round::NEWLEADER));
+    rig.pong(A, 2, true);
+    assert_eq!(rig.next_vouched(), Some(Round::NEWLEADER), "round 2 has no quorum");
+    rig.pong(B, 2, true);
+    assert_eq!(rig.next_vouched(), Some(Round(1)));
+}
+
+#[test]
+fn only_the_silence_of_oxkeeper_followers_ends_the_leader_early() {
+    for is_native in [true, false] {
+        let quorums = Quorums::from(quorum(&[1, 2, 3], &[], 0));
+        let mut rig = Rig::with(quorums, |config| config.silence = Some(2 * TICK));
+        rig.establish(&[(A, 2)]);
+        rig.pong(A, 1, is_native);
+        let down = "down: no quorum of voters was heard within peerSilenceMs".to_owned();
+        assert!(!rig.wait(1500).contains(&down));
+        assert_eq!(rig.wait(500).contains(&down), is_native);
+    }
+}

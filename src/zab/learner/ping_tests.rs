@@ -1,0 +1,104 @@
+//! What a learner and a relay make of the pings of an Oxkeeper leader.
+
+use super::relay_tests::{A, rig};
+use super::tests::{Rig, z};
+use super::*;
+use crate::limits::TOUCHES_A_STEP;
+use crate::peer::{Ping, Pong, Round};
+use crate::types::SessionId;
+use crate::zab::leader::ToLearner;
+
+const INTERVAL: Duration = Duration::from_millis(100);
+
+impl Rig {
+    /// One interval later, a ping arrives. Returns the outputs.
+    fn ping(&mut self, round: u64, vouched: Option<u64>) -> Vec<LearnerOutput> {
+        self.now = self.now + INTERVAL;
+        let ping = Ping { round: Round(round), interval: INTERVAL, vouched: vouched.map(Round) };
+        self.learner.handle(LearnerInput::Packet(ping.to_packet()), self.now);
+        std::iter::from_fn(|| self.learner.poll_output()).collect()
+    }
+
+    /// Fires timeouts until the learner leaves. Returns how long that took.
+    fn patience(&mut self) -> Duration {
+        let start = self.now;
+        while self.learner.is_serving() {
+            self.now = self.learner.poll_timeout().unwrap();
+            self.learner.timeout(self.now);
+        }
+        self.now - start
+    }
+}
+
+#[test]
+fn the_confirmed_time_is_that_of_the_answer_that_the_leader_vouches_for() {
+    let mut rig = rig();
+    let joined = rig.now;
+    rig.bare(PacketKind::Ping, z(5, 0));
+    assert!(!rig.learner.has_native_leader());
+    rig.ping(1, None);
+    assert!(rig.learner.has_native_leader());
+    assert_eq!(rig.learner.confirmed(), None);
+    rig.ping(2, Some(0));
+    assert_eq!(rig.learner.confirmed(), Some(joined));
+    for round in 3..1000 {
+        rig.ping(round, Some(2));
+    }
+    assert_eq!(rig.learner.confirmed(), Some(joined + 2 * INTERVAL), "pings alone prove nothing");
+    rig.ping(1000, Some(999));
+    assert_eq!(rig.learner.confirmed(), Some(joined + 999 * INTERVAL));
+}
+
+#[test]
+fn sessions_are_collected_twice_a_tick_and_only_a_complete_report_names_the_round() {
+    let mut rig = rig();
+    let outputs = (1..=20).flat_map(|round| rig.ping(round, None));
+    assert_eq!(outputs.filter(|output| matches!(output, LearnerOutput::WantTouches { .. })).count(), 4);
+
+    let touches: Vec<Touch> =
+        (0..=TOUCHES_A_STEP as i64).map(|id| Touch { session: SessionId(id), timeout: 1 }).collect();
+    rig.learner.pong(Pong { round: Round(20), is_native: true }.to_zxid(), &touches);
+    assert_eq!(rig.out(), ["> Ping 0x4000000000000000", "> Ping 0x4000000000000014"]);
+}
+
+#[test]
+fn only_an_oxkeeper_leader_is_left_early_and_never_before_four_pings() {
+    for (silence, is_native, expected) in [(1000, true, 1000), (1, true, 400), (1000, false, 5000)] {
+        let mut rig = rig();
+        rig.learner.config.silence = Some(Duration::from_millis(silence));
+        if is_native {
+            rig.ping(1, None);
+        }
+        assert_eq!(rig.patience(), Duration::from_millis(expected));
+    }
+}
+
+#[test]
+fn part_of_a_packet_is_a_sign_of_life_in_both_directions() {
+    let mut rig = rig();
+    rig.learner.config.silence = Some(Duration::from_secs(1));
+    assert_eq!(rig.say(LearnerInput::Progress), [""; 0], "ZooKeeper is sent nothing unasked");
+    rig.ping(1, None);
+    rig.now = rig.now + 2 * INTERVAL;
+    assert_eq!(rig.say(LearnerInput::Progress), ["> Ping 0x4000000000000000"]);
+    assert_eq!(rig.patience(), Duration::from_secs(1));
+}
+
+#[test]
+fn a_relay_vouches_only_for_answers_that_precede_its_own_vouched_one() {
+    let relayed = |outputs: Vec<LearnerOutput>| {
+        let ping = |output| match output {
+            LearnerOutput::ToObserver { item: ToLearner::Packet(packet), .. } => Ping::from_packet(&packet),
+            _ => None,
+        };
+        outputs.into_iter().find_map(ping).unwrap()
+    };
+    let mut rig = rig();
+    rig.observed(A, 9);
+    let first = relayed(rig.ping(1, None)).round;
+    let zxid = Pong { round: first, is_native: true }.to_zxid();
+    rig.say(LearnerInput::Observer { link: A, packet: Packet::bare(PacketKind::Ping, zxid) });
+    assert_eq!(relayed(rig.ping(2, Some(0))).vouched, None);
+    assert_eq!(relayed(rig.ping(3, Some(1))).vouched, Some(Round::NEWLEADER));
+    assert_eq!(relayed(rig.ping(4, Some(2))).vouched, Some(first));
+}
