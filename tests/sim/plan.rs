@@ -69,6 +69,8 @@ impl Liveness {
 pub enum Expect {
     /// So many leaders have been established since the start, and a majority serves under the last one.
     Leaders(usize),
+    /// Something is committed within the next two seconds.
+    Writes,
     Serves(Who),
     /// This member serves no clients.
     Away(Who),

@@ -102,15 +102,13 @@ pub fn frozen_winner(plan: &mut Plan) {
     ];
 }
 
-/// The leader hands over to a follower whose disk has just frozen.
+/// The leader hands over to a follower whose disk has just frozen. If that follower lacks nothing, the leader steps down
+/// and another one is elected. Otherwise it keeps leading. Writes resume soon in either case.
 pub fn frozen_successor(plan: &mut Plan) {
     healthy(plan);
-    // With few writes, the follower has acknowledged all of them.
-    plan.shape.think *= 4;
-    plan.writes = 20;
-    add(plan, AT, 10 * SECOND, What::Freeze { who: 0 });
+    add(plan, AT - plan.seed % 2 * 400 * MS, 10 * SECOND, What::Freeze { who: 0 });
     add(plan, AT, 0, What::Transfer { to: Some(0) });
-    plan.expectations = vec![(AT + 3 * SECOND, Expect::Leaders(2))];
+    plan.expectations = vec![(AT + 2500 * MS, Expect::Writes)];
 }
 
 /// The leader's disk freezes. Its followers commit without it, and then take over.

@@ -24,6 +24,8 @@ pub(super) struct HandOver {
     wall_ms: i64,
     /// The transaction that only the chosen one gets.
     baton: Option<Zxid>,
+    /// When the hand-over began, and later when the baton was sent.
+    waits_since: Instant,
     /// When it is given up.
     pub ends: Instant,
 }
@@ -61,7 +63,7 @@ impl Leader {
             });
         };
         let ends = now + self.config.tick * self.config.sync_limit;
-        self.hand_over = Some(HandOver { to, server, wall_ms, baton: None, ends });
+        self.hand_over = Some(HandOver { to, server, wall_ms, baton: None, waits_since: now, ends });
         self.pause();
         self.stale = true;
         Ok(())
@@ -91,7 +93,6 @@ impl Leader {
 
     /// Everything is committed and the chosen one has it: send it the one transaction more.
     pub(super) fn hand_over_advance(&mut self) {
-        let silence = self.silence_limit();
         let Some(h) = &mut self.hand_over else { return };
         let (link, end) = (h.to, self.window.end());
         let idle = self.outstanding.is_empty() && h.baton.is_none();
@@ -102,13 +103,7 @@ impl Leader {
             return self.step_down("the zxid's counter is used up: a new epoch has to begin");
         };
         h.baton = Some(zxid);
-        // The leader steps down in any case now. If the chosen member or its disk is silent, the others elect one of
-        // their own, and should not have to wait for syncLimit.
-        if let Some(silence) = silence.filter(|_| self.peers.get(link).is_some_and(|p| p.answers.is_native()))
-            && !mutant::on("frozen-successor-awaited")
-        {
-            h.ends = h.ends.min(self.now + 2 * silence);
-        }
+        h.waits_since = self.now;
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: h.wall_ms, kind: kind::ERROR };
         let record = Record { header, txn: Txn::Error { err: NO_EFFECT }, digest: None };
         let packet = Packet::with(PacketKind::Proposal, zxid, record.to_bytes().into());
@@ -139,15 +134,24 @@ impl Leader {
         }
     }
 
+    /// This is called with every round of pings, at least.
     pub(super) fn hand_over_timeout(&mut self, now: Instant) {
-        if self.hand_over.as_ref().is_some_and(|h| now >= h.ends) {
-            let is_early = self.has_passed_baton() && self.config.silence.is_some();
-            self.hand_over_failed(if is_early {
-                "it did not acknowledge the last transaction in time"
-            } else {
-                "it did not catch up within syncLimit"
-            });
+        let Some(h) = &self.hand_over else { return };
+        if now >= h.ends {
+            self.hand_over_failed("it did not catch up within syncLimit");
+        } else if self.is_successor_stuck(h, now) && !mutant::on("frozen-successor-awaited") {
+            self.hand_over_failed("it acknowledged nothing for twice peerSilenceMs");
         }
+    }
+
+    /// Writes are paused meanwhile, so a chosen member that is silent or has a frozen disk is not awaited for syncLimit.
+    fn is_successor_stuck(&self, h: &HandOver, now: Instant) -> bool {
+        let (Some(limit), Some(peer)) = (self.silence_limit(), self.peers.get(h.to)) else { return false };
+        let awaited_since = match h.baton {
+            Some(_) => Some(h.waits_since),
+            None => peer.unacked.map(|(_, since)| since.max(h.waits_since)),
+        };
+        peer.answers.is_native() && awaited_since.is_some_and(|since| now.since(since) >= 2 * limit)
     }
 
     fn hand_over_failed(&mut self, why: &str) {

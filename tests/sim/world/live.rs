@@ -73,6 +73,10 @@ impl World {
     pub(super) fn check_expectations(&mut self) {
         for (at, expected) in self.plan.expectations.clone() {
             self.until(at);
+            let committed = self.history.last();
+            if matches!(expected, Expect::Writes) {
+                self.until(at + 2 * SECOND);
+            }
             let pages = &self.book.pages;
             let leaders = &self.book.leaders;
             let is_met = match expected {
@@ -82,6 +86,7 @@ impl World {
                         pages.iter().filter(|page| page.serving && Some(page.epoch) == latest).count();
                     leaders.len() == count && serving * 2 > self.plan.shape.voters
                 }
+                Expect::Writes => self.history.last() > committed,
                 Expect::Serves(who) => pages[who].serving,
                 Expect::Away(who) => !pages[who].serving,
             };
