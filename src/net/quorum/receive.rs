@@ -95,12 +95,12 @@ impl Receiver {
         let mut is_native = self.is_native.load(Relaxed);
         while let Some(packet) = Packet::decode(&mut self.inbox, shared.config.largest_packet)? {
             let (kind, zxid) = (packet.kind, packet.zxid);
-            if is_native && packet == KEEP_ALIVE {
-                continue;
-            }
             if !is_native && keep_alive::is_understood(&packet, self.learns) {
                 is_native = true;
                 self.is_native.store(true, Relaxed);
+            }
+            if is_native && packet == KEEP_ALIVE {
+                continue;
             }
             packets.push(packet);
             if kind == PacketKind::Snap {

@@ -457,16 +457,15 @@ async fn links_between_oxkeeper_members_give_signs_of_life_by_themselves() {
     let ping = Ping { round: Round(1), interval: Duration::from_millis(100), vouched: None }.to_packet();
     let pong = Packet::bare(PacketKind::Ping, Pong { round: Round(1), is_native: true }.to_zxid());
     leader.links.send(down, LinkOut::Bytes(ping.to_bytes()));
-    assert_eq!(learner.packets().await, [ping]);
+    assert_eq!(learner.packets().await, std::slice::from_ref(&ping));
     learner.links.send(up, LinkOut::Bytes(pong.to_bytes()));
-    // A keep-alive may precede the answer.
-    loop {
-        match leader.event().await {
-            LinkEvent::Packets { packets, .. } if packets.contains(&pong) => break,
-            LinkEvent::Packets { .. } | LinkEvent::Progress { .. } => {}
-            other => panic!("{other:?}"),
-        }
+    assert_eq!(leader.packets().await, [pong]);
+    leader.links.send(down, LinkOut::Bytes(ping.to_bytes()));
+    assert_eq!(learner.packets().await, [ping]);
+
+    // Neither core sends anything from here on.
+    for (node, own) in [(&mut leader, down), (&mut learner, up)] {
+        let event = timeout(LIMIT, node.events.recv()).await.expect("in time");
+        assert!(matches!(event, Some(LinkEvent::Progress { link }) if link == own), "{event:?}");
     }
-    assert!(matches!(leader.event().await, LinkEvent::Progress { link } if link == down));
-    assert!(matches!(learner.event().await, LinkEvent::Progress { link } if link == up));
 }
