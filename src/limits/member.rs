@@ -28,6 +28,13 @@ pub const HELD_HISTORY_BYTES: usize = 128 << 20;
 /// it leaves the leader, and comes again.
 pub const LEARNER_HELD_BYTES: usize = 256 << 20;
 
+/// Time after its last confirmed contact for which a member answers even sessions with very short timeouts, ms. In a
+/// healthy ensemble that contact is at most four ping intervals old.
+pub const SHORTEST_LEASE_MS: u64 = 500;
+
+/// Shortest time between two log lines about output that is held back for lack of a lease, ms.
+pub const OUTPUT_HELD_LOGGED_MS: u64 = 10_000;
+
 /// Learners that wait for a member to become the leader; past it a connection is closed.
 pub const WAITING_LEARNERS: usize = 1024;
 

@@ -76,6 +76,7 @@ own! {
     leader_refused Gauge "1 while this member refuses to follow a leader that lacks committed transactions.";
     connections_held Counter "Client connections that were kept open when this member lost its role.";
     held_connections_closed Counter "Those of them that had to be closed before this member served again.";
+    output_held Counter "Times that the output of a client connection was held back because this member may have been cut off from the ensemble.";
     site_generation Gauge "Promotions so far: the first site votes while it is even, the second while it is odd.";
     site_unconfirmed Gauge "1 while this member does not vote because the other site may have been promoted.";
     site_lag_seconds Gauge "At the standby site: whole seconds since the own copy was last known to be complete.";

@@ -43,7 +43,7 @@ pub(super) fn applied(
         Source::Client(origin) => origin,
         Source::Own => return own_delete(shared, record, applied),
         // The member that the client is connected to records it.
-        Source::Elsewhere | Source::Queued | Source::Confirms(_) | Source::Resumes(..) => return,
+        Source::Elsewhere | Source::Queued | Source::Resumes(..) => return,
     };
     let Some(asked) = &origin.asked else { return };
     asked.set_result_recorded();

@@ -15,6 +15,7 @@
 //! | `apply` | committed transactions, notifications and replies | `Applier` |
 //! | `session` | opening, renewing and expiring sessions | `Sessions`, `Expiry` |
 //! | `role` | what only a leader or only a learner needs | `RoleState` |
+//! | `lease` | for how long a member that is cut off may still answer its clients | `Lease` |
 //! | `node` | owns these parts, routes inputs to them and schedules their work | [`Node`] |
 //!
 //! # Invariants
@@ -39,6 +40,7 @@ mod digest_check;
 mod digest_state;
 mod input;
 mod io;
+mod lease;
 pub mod member;
 mod node;
 mod observe;
@@ -69,6 +71,7 @@ pub use conn::{Conn, ConnStats, Outgoing, Phase, Wake};
 pub use digest_state::Divergence;
 pub use input::{Accepted, Input, Recovered, StorageState};
 pub use io::{DiskDone, DiskOp};
+pub use lease::Contact;
 pub use node::{BadProposal, CannotPropose, Node};
 pub use observe::{Applied, Event, HoldEvent, Observe, Round, SessionEvent, SessionQueue, Silent, Work};
 pub use read::listing::prepare;

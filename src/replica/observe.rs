@@ -13,6 +13,7 @@ use crate::tree::QuotaExceeded;
 use crate::types::decision::Decision;
 use crate::types::stages::StageTimes;
 use crate::types::{ServerId, ServerRole, SessionId, Zxid};
+use std::time::Duration;
 
 /// An event for [`Observe::note`].
 #[derive(Debug)]
@@ -153,6 +154,11 @@ pub enum Event<'a> {
         conn: &'a Conn,
         /// Why, one clause for the log.
         why: &'static str,
+    },
+    /// A connection's output is held back, because this member may be cut off from the ensemble.
+    OutputHeld {
+        /// The time since its contact with the ensemble was last confirmed.
+        unconfirmed_for: Duration,
     },
     /// An operation goes beyond a quota; a hard one refuses it.
     QuotaExceeded(&'a QuotaExceeded),

@@ -151,8 +151,6 @@ pub(super) enum Source {
     Elsewhere,
     /// A client of this learner. Its [`Origin`] stays in the queue of its session until the transaction is applied.
     Queued,
-    /// This leader, to confirm that it still leads before it answers the `sync` of one of its own clients.
-    Confirms(Box<Request>),
     /// This leader, to record that a client resumes its session here before it answers the connect request.
     Resumes(Arc<Conn>, Arc<Session>),
 }
@@ -162,7 +160,6 @@ impl Source {
     pub fn into_conn(self) -> Option<Arc<Conn>> {
         match self {
             Source::Client(origin) => Some(origin.conn),
-            Source::Confirms(request) => Some(request.conn),
             Source::Own | Source::Elsewhere | Source::Queued | Source::Resumes(..) => None,
         }
     }

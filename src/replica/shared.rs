@@ -9,13 +9,14 @@
 
 use super::config::ReplicaConfig;
 use super::conn::Conn;
+use super::lease::Lease;
 use super::observe::{Event, Observe};
 use super::store::Store;
 use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
 use crate::proto::OpCode;
 use crate::session::Tracker;
 use crate::types::decision::Decision;
-use crate::types::{ConnId, mutant};
+use crate::types::{ConnId, Instant, mutant};
 use crate::watch::{Listed, Listing, WatchSummary, Watches};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::HashMap;
@@ -34,6 +35,7 @@ pub struct Shared {
     /// Allows one listing of watches by connection at a time. Locked before the watches.
     listing: Mutex<()>,
     pub(super) sessions: Mutex<Tracker>,
+    pub(super) lease: Lease,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
     outstanding: AtomicUsize,
     /// The total size of the large ones among them.
@@ -71,6 +73,7 @@ impl Shared {
             delivering: AtomicBool::new(false),
             listing: Mutex::default(),
             sessions: Mutex::new(sessions),
+            lease: Lease::unlimited(),
             outstanding: AtomicUsize::new(0),
             outstanding_bytes: AtomicUsize::new(0),
             observer,
@@ -143,6 +146,18 @@ impl Shared {
     /// The connections that have sent a connect request.
     pub fn connections(&self) -> Vec<Arc<Conn>> {
         self.conns.lock().values().cloned().collect()
+    }
+
+    /// Whether the lease allows sending to this client now. If not, its connection is woken when the lease
+    /// has been renewed.
+    #[inline]
+    pub fn may_send(&self, conn: &Arc<Conn>, now: Instant) -> bool {
+        self.lease.may_send(conn, now, &*self.observer)
+    }
+
+    /// Drops the reference to a closed connection, which a member without a leader would otherwise keep indefinitely.
+    pub fn stop_waiting_for_lease(&self, conn: &Conn) {
+        self.lease.stop_waiting(conn.id);
     }
 
     /// Entries of the tree and of the watch tables that any thread has gone through since the last call.

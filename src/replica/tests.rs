@@ -74,7 +74,12 @@ impl World {
 
     /// A member of an ensemble that looks for a leader.
     fn member(id: i64, adjust: impl FnOnce(&mut ReplicaConfig)) -> World {
-        World::made(|s, seed| ReplicaConfig::member(s, ServerId(id), seed), Node::member, adjust)
+        // These nodes run without the protocol, which would confirm a leader's syncs.
+        let config = |s: &Settings, seed| ReplicaConfig {
+            linearizable_sync: false,
+            ..ReplicaConfig::member(s, ServerId(id), seed)
+        };
+        World::made(config, Node::member, adjust)
     }
 
     fn made(

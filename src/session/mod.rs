@@ -7,9 +7,11 @@
 //! * A closing session answers every check with SESSIONEXPIRED; it never revives.
 
 mod id;
+mod reports;
 mod silence;
 mod tracker;
 
 pub use id::{IdSource, password};
+pub use reports::{Report, Reports};
 pub use silence::Silence;
 pub use tracker::{EXPIRED, ExpirySets, Session, SessionStatus, Tracker};

@@ -10,6 +10,7 @@
 //! * The time in which nobody could be heard counts for nobody: neither between the two roles, nor while a
 //!   learner that once spoke for its clients did not.
 //! * Only who was silent for so long that its client has given its server up counts as silent at all.
+//! * A timeout that was extended for a silent learner ([`super::Reports`]) stays extended.
 
 use super::Tracker;
 use crate::types::{Instant, SessionId};
@@ -44,7 +45,7 @@ impl Silence {
     /// How long the session was silent.
     pub fn of(&self, id: SessionId) -> Duration {
         let Some(session) = self.sessions.get(id) else { return Duration::ZERO };
-        let silent = self.heard_until.since(session.heard);
+        let silent = self.heard_until.since(self.sessions.timeout_start(session));
         // ZooKeeper's clients look for another server after two thirds of their time-out.
         let given_up = silent >= Duration::from_millis(session.timeout_ms.into()) * 2 / 3;
         if given_up { silent } else { Duration::ZERO }

@@ -9,8 +9,8 @@
 //! * A session that a new leader inherits counts from the first moment. It is entered when it is used or when
 //!   [`Tracker::expire`] reaches it, so taking over costs no more than a copy of the table.
 
-use super::Silence;
-use crate::types::{Instant, SessionId, mutant};
+use super::{Report, Reports, Silence};
+use crate::types::{Instant, ServerId, SessionId, mutant};
 use hashbrown::{HashMap, HashSet};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -128,6 +128,7 @@ pub struct Tracker {
     locals: HashSet<SessionId>,
     buckets: BTreeMap<u64, Vec<SessionId>>,
     inherited: Inherited,
+    reports: Reports,
     /// The end of this server's last pause: no time-out counts from before.
     resumed: Instant,
     last_look: Instant,
@@ -143,6 +144,7 @@ impl Tracker {
             locals: HashSet::new(),
             buckets: BTreeMap::new(),
             inherited: Inherited::default(),
+            reports: Reports::default(),
             resumed: Instant::default(),
             last_look: now,
         }
@@ -251,6 +253,19 @@ impl Tracker {
         }
     }
 
+    /// On a leader: a learner has answered.
+    pub fn record_report(&mut self, learner: ServerId, report: Report) {
+        self.reports.record(learner, report);
+    }
+
+    /// The time from which the session's timeout counts: later than `heard` if its client may be at a silent learner.
+    pub(super) fn timeout_start(&self, session: SessionStatus) -> Instant {
+        if session.is_local || mutant::on("silent-learner-unawaited") {
+            return session.heard;
+        }
+        self.reports.timeout_start(session.heard, Duration::from_millis(session.timeout_ms.into()))
+    }
+
     /// Marks the session: from now on every check refuses it.
     pub fn set_closing(&mut self, id: SessionId) {
         self.enter_if_inherited(id);
@@ -345,7 +360,13 @@ impl Tracker {
         if session.bucket_ms.load(Ordering::Relaxed) != entry_of {
             return;
         }
-        let bucket = self.bucket(self.status(session));
+        let status = self.status(session);
+        let mut bucket = self.bucket(status);
+        if bucket <= now.millis() {
+            // The missing report may arrive at any time, so a session that waits for one is examined every tick.
+            let extended = self.bucket(SessionStatus { heard: self.timeout_start(status), ..status });
+            bucket = extended.min((now.millis() / self.tick_ms + 1) * self.tick_ms);
+        }
         if bucket > now.millis() {
             let session = session.clone();
             self.put(&session, bucket);
@@ -462,6 +483,36 @@ mod tests {
         assert!(t.retime(SessionId(1), 4000, at(0)).is_some());
         assert_eq!(run_to(&mut t, 60_000), vec![(5000, SessionId(1))]);
         assert!(t.retime(SessionId(1), 4000, at(60_000)).is_none(), "a closing session never revives");
+    }
+
+    /// A session that was last heard at 0, and a learner that last answered at 2 s.
+    fn with_a_silent_learner() -> Tracker {
+        let mut t = tracker();
+        t.track(SessionId(1), 6000, at(0));
+        t.record_report(ServerId(2), Report { complete_until: Some(at(1900)), answered: at(2000) });
+        t
+    }
+
+    #[test]
+    fn a_global_session_gets_a_full_timeout_from_the_last_answer_of_a_silent_learner() {
+        let mut t = with_a_silent_learner();
+        t.track_local(SessionId(2), 6000, at(0));
+        assert_eq!(run_to(&mut t, 60_000), vec![(7000, SessionId(2)), (9000, SessionId(1))]);
+    }
+
+    #[test]
+    fn a_session_expires_in_the_tick_after_the_missing_report() {
+        let mut t = with_a_silent_learner();
+        assert_eq!(run_to(&mut t, 7500), vec![]);
+        t.record_report(ServerId(2), Report { complete_until: Some(at(7400)), answered: at(7500) });
+        assert_eq!(run_to(&mut t, 60_000), vec![(8000, SessionId(1))]);
+    }
+
+    #[test]
+    fn the_next_term_counts_silence_from_the_last_answer_of_a_silent_learner() {
+        let mut t = with_a_silent_learner();
+        run_to(&mut t, 6000);
+        assert_eq!(Silence::new(1, t, std::iter::empty()).of(SessionId(1)), Duration::from_secs(4));
     }
 
     fn inheriting(sessions: i64, silence: Option<Silence>, now: Instant) -> Tracker {

@@ -25,6 +25,11 @@ impl Instant {
         Instant(ms.saturating_mul(1_000_000))
     }
 
+    /// The instant `duration` earlier, unless that is before the start.
+    pub fn checked_sub(self, duration: Duration) -> Option<Instant> {
+        self.0.checked_sub(u64::try_from(duration.as_nanos()).ok()?).map(Instant)
+    }
+
     /// Time since `earlier`, zero if that lies in the future.
     pub const fn since(self, earlier: Instant) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))

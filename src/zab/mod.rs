@@ -21,6 +21,7 @@ mod peers;
 mod proposal;
 pub mod quorum;
 mod silence;
+mod responses;
 pub mod sites;
 mod types;
 mod window;

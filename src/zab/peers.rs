@@ -9,6 +9,7 @@
 //! * Where a learner's [`Feed`] says that it is behind, it has been sent every transaction up to there and none later.
 
 use super::answers::Answers;
+use super::responses::PingTimer;
 use crate::limits::LEADER_LINKS;
 use crate::types::{Instant, LinkId, ServerId, Zxid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,6 +83,7 @@ pub(super) struct Peer {
     /// The last proposal sent to it.
     pub sent: Zxid,
     pub answers: Answers,
+    pub ping_timer: PingTimer,
 }
 
 impl Peer {
@@ -104,6 +106,7 @@ impl Peer {
             unacked: None,
             sent: Zxid(i64::MIN),
             answers: Answers::default(),
+            ping_timer: PingTimer::default(),
         }
     }
 

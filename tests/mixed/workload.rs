@@ -35,8 +35,8 @@ struct Cell {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Variant {
     Plain,
-    /// Our leader confirms each sync with a quorum.
-    LinearizableSync,
+    /// Our leader answers a sync without asking a quorum.
+    UnconfirmedSync,
     /// The observer is served by a follower of the leader's kind.
     ObserverMaster,
 }
@@ -46,7 +46,7 @@ const DEFAULT: Cell = Cell { leader: Kind::Oxkeeper, learners: Kind::Java396, va
 fn cells() -> Vec<Cell> {
     let mut cells = Vec::new();
     for java in [Kind::Java396, Kind::Java364, Kind::Java3414] {
-        cells.push(Cell { leader: Kind::Oxkeeper, learners: java, variant: Variant::LinearizableSync });
+        cells.push(Cell { leader: Kind::Oxkeeper, learners: java, variant: Variant::UnconfirmedSync });
         for (leader, learners) in [(Kind::Oxkeeper, java), (java, Kind::Oxkeeper)] {
             cells.push(Cell { leader, learners, variant: Variant::Plain });
             if java != Kind::Java3414 {
@@ -68,7 +68,7 @@ impl Cell {
         plan.lines.push("preAllocSize=1024".to_owned());
         match self.variant {
             Variant::Plain => {}
-            Variant::LinearizableSync => plan.lines.push("linearizableSync=true".to_owned()),
+            Variant::UnconfirmedSync => plan.lines.push("linearizableSync=false".to_owned()),
             Variant::ObserverMaster => {
                 plan.voters = vec![self.leader; 3];
                 plan.own_addresses = true;

@@ -17,6 +17,7 @@ mod book;
 mod check;
 mod clients;
 mod crowds;
+mod cut_off;
 mod damaged;
 mod dialling;
 #[path = "../crash/fates.rs"]

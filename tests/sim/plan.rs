@@ -85,6 +85,8 @@ pub struct Shape {
     pub observers: usize,
     /// Are the observers a second site?
     pub second_site: bool,
+    /// Observers learn from followers. In a second site the seed decides this.
+    pub relays: bool,
     /// The first member begins with the data of a standalone server, and the others with none.
     pub grows: bool,
     /// `dataLogDir` is not `dataDir`.
@@ -103,6 +105,10 @@ pub struct Shape {
     pub depth: usize,
     /// Mean time between a client's requests.
     pub think: Time,
+    /// Only the first client writes, and it does not connect to a member that is cut off.
+    pub single_writer: bool,
+    /// From then until the faults end, all clients but the first only ping.
+    pub idle_from: Option<Time>,
     /// Mean delay of the network.
     pub way: Time,
     /// Mean time of a sync.
@@ -123,7 +129,7 @@ pub struct Shape {
     pub local: bool,
     /// `readonlymode.enabled`, and clients that would read where nobody leads.
     pub read_only: bool,
-    /// `linearizableSync`.
+    /// `linearizableSync`, which is on by default.
     pub linear: bool,
     /// Sessions with ephemerals that begin together and fall silent together, beside the clients.
     pub crowd: usize,
@@ -159,6 +165,7 @@ impl Shape {
             voters,
             observers,
             second_site: false,
+            relays: false,
             grows: false,
             separate_log_dir: false,
             guards_data: false,
@@ -169,6 +176,8 @@ impl Shape {
             depth: [1, 1, 4][rng.below(3) as usize],
             // Ten to thirty requests a second over all clients.
             think: clients as Time * SECOND / (10 + rng.below(20)),
+            single_writer: false,
+            idle_from: None,
             way: [MS / 10, MS, 5 * MS][rng.below(3) as usize],
             sync: [MS / 5, 2 * MS, 10 * MS][rng.below(3) as usize],
             mix: Mix { writes: 50 + rng.below(40), watches: rng.below(50), registers: 2 + rng.below(5) },
@@ -177,7 +186,7 @@ impl Shape {
             left: (rng.below(10) == 0).then(|| rng.below(200) as u32),
             epoch_end: epoch_end(seed),
             drifts: rng.below(3) == 0,
-            linear: rng.below(2) == 0,
+            linear: rng.below(8) != 0,
             local: false,
             read_only: false,
             crowd: if seed % 25 == 24 { 300 } else { 0 },

@@ -5,6 +5,8 @@
 //! * A proof is a run that its checker alone fails: with it switched off the same run passes, to the
 //!   last comparison of its liveness phase.
 
+use crate::cut_off::cut_off_voters;
+use crate::heap::SECOND;
 use crate::plan::Plan;
 use crate::scenarios::{calm, slow_disks, snapshots};
 
@@ -32,6 +34,14 @@ fn slow_and_calm(plan: &mut Plan) {
     calm(plan);
 }
 
+/// I16 would also notice the early expiry of a session that owns ephemerals.
+fn without_ephemerals(plan: &mut Plan) {
+    calm(plan);
+    plan.shape.mix.writes = 0;
+    plan.writes = 1;
+    plan.length = 20 * SECOND;
+}
+
 /// One proof for each checker.
 pub const ALL: &[Proof] = &[
     proof(1, "informed-otherwise", 0, calm),
@@ -43,10 +53,11 @@ pub const ALL: &[Proof] = &[
     proof(7, "serves-before-synced", 0, any),
     proof(8, "session-forgotten", 32, snapshots),
     proof(9, "digest-misloaded", 0, snapshots),
-    proof(10, "touches-unheard", 0, any),
+    proof(10, "touches-unheard", 0, without_ephemerals),
     proof(11, "lagging-server-taken", 39, any),
     proof(12, "answer-of-another", 0, calm),
     proof(13, "event-lost", 0, any),
     proof(14, "emptied-disk-trusted", 10, any),
     proof(15, "settled-silent", 2, any),
+    proof(16, "cut-off-member-answers", 0, cut_off_voters),
 ];

@@ -10,6 +10,7 @@ use crate::crowds::{
     closed_loop, crowds, fan_out, large_close, large_session, large_tables, large_tables_and_a_lost_leader,
     long_acl, long_multi, sequence_overflow,
 };
+use crate::cut_off::{cut_off_observers, cut_off_voters, deposed_leader};
 use crate::dialling::{
     last_copy_sleeps_unawaited, silent_address, silent_address_and_late_leader, wrong_leader,
 };
@@ -191,6 +192,14 @@ fn pipelined(plan: &mut Plan) {
     (plan.shape.clients, plan.shape.depth, plan.shape.think) = (5, 4, 2 * MS);
     plan.shape.sync = 10 * MS;
     plan.length = 5 * SECOND;
+}
+
+/// The same with fast disks, so that a proposal can be acknowledged before a round of pings is answered.
+fn confirmed_syncs(plan: &mut Plan) {
+    pipelined(plan);
+    plan.shape.linear = true;
+    plan.shape.sync = MS / 10;
+    plan.shape.way = 5 * MS;
 }
 
 /// Whatever a history that is not everybody's breaks first.
@@ -495,6 +504,28 @@ pub const ALL: &[Scenario] = &[
     .shaped(followers_rejoin),
     row("a write is submitted again after its client has moved", "move-ignored", &["I11"], 0)
         .shaped(clients_move_before_an_election),
+    row("a member that is cut off keeps reassuring its clients", "cut-off-member-answers", &["I16"], 0)
+        .shaped(cut_off_voters),
+    row("a member that is cut off falls silent too late", "lease-too-long", &["I16"], 0)
+        .shaped(cut_off_voters),
+    row("an idle session at a silent learner expires too early", "silent-learner-unawaited", &["I16"], 0)
+        .shaped(cut_off_voters),
+    row(
+        "the leader does not notice a silent observer behind a relay",
+        "silent-observer-unreported",
+        &["I16"],
+        10,
+    )
+    .shaped(cut_off_observers),
+    row("ZOOKEEPER-2136: a deposed leader answers a sync", "sync-unconfirmed", &["I12"], 0)
+        .shaped(deposed_leader),
+    row(
+        "a commit overtakes a sync that waits for its round of pings",
+        "commit-overtakes-unconfirmed-sync",
+        &["I11"],
+        0,
+    )
+    .shaped(confirmed_syncs),
     row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 37),
     row(
         "ZOOKEEPER-1863: a read overtakes a write of its session on a follower",

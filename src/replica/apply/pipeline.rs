@@ -21,6 +21,9 @@ pub enum Entry {
     /// Answered from the tree when all earlier entries are done. This includes the close of a local session, which has
     /// no transaction.
     Read(Request),
+    /// A `sync` at a leader. Answered like a read, but only after a quorum has confirmed that this server still leads.
+    /// The commit of any later transaction is such a confirmation, so it never delays a write.
+    Sync(Request),
     /// Refused without a transaction.
     Refused(Request, Code),
 }
@@ -31,6 +34,8 @@ pub struct Pipeline {
     transactions: usize,
     /// The number of entries at the front that [`Pipeline::logged`] has already visited.
     logged: usize,
+    /// The number of syncs, from the front, that a quorum has confirmed.
+    confirmed_syncs: usize,
 }
 
 impl Pipeline {
@@ -47,11 +52,17 @@ impl Pipeline {
         self.entries.push_front(Entry::Txn(pending));
     }
 
+    /// Lets the oldest unconfirmed [`Entry::Sync`] leave.
+    pub fn confirm_sync(&mut self) {
+        self.confirmed_syncs += 1;
+    }
+
     /// Whether the first entry can be processed when everything up to `committed` may be applied.
     pub fn is_ready(&self, committed: Zxid) -> bool {
         match self.entries.front() {
             None => false,
             Some(Entry::Txn(pending)) => pending.record.header.zxid <= committed,
+            Some(Entry::Sync(_)) => self.confirmed_syncs > 0,
             Some(_) => true,
         }
     }
@@ -86,8 +97,10 @@ impl Pipeline {
             self.entries = VecDeque::new();
         }
         self.logged = self.logged.saturating_sub(1);
-        if matches!(entry, Entry::Txn(_)) {
-            self.transactions -= 1;
+        match entry {
+            Entry::Txn(_) => self.transactions -= 1,
+            Entry::Sync(_) => self.confirmed_syncs -= 1,
+            Entry::Read(_) | Entry::Refused(..) => {}
         }
         Some(entry)
     }
@@ -121,9 +134,12 @@ impl Pipeline {
     pub fn disown(&mut self) -> Vec<Arc<Conn>> {
         let mut conns = Vec::new();
         self.logged = 0;
+        self.confirmed_syncs = 0;
         for entry in std::mem::take(&mut self.entries) {
             match entry {
-                Entry::Read(request) | Entry::Refused(request, _) => conns.push(request.conn),
+                Entry::Read(request) | Entry::Sync(request) | Entry::Refused(request, _) => {
+                    conns.push(request.conn)
+                }
                 Entry::Txn(mut pending) => {
                     conns.extend(pending.take_source().into_conn());
                     self.entries.push_back(Entry::Txn(pending));

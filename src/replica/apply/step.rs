@@ -28,6 +28,11 @@ impl Applier {
         self.change_and_step(cx, |applier| applier.committed = applier.committed.max(upto));
     }
 
+    /// A quorum has confirmed the leader for the oldest sync that waits for this.
+    pub fn confirm_sync(&mut self, cx: &mut Context<'_>) {
+        self.change_and_step(cx, |applier| applier.pipeline.confirm_sync());
+    }
+
     /// Runs `change`, which may make an entry ready, and processes that at once. An applier that was behind already
     /// waits for its turn instead: otherwise every input would cost a whole step.
     #[inline]
@@ -114,7 +119,7 @@ impl Applier {
             match self.pipeline.pop_ready(limit) {
                 None => return false,
                 Some(Entry::Txn(pending)) => self.apply(cx, &mut store, pending, budget),
-                Some(Entry::Read(request)) => self.read(cx, &store, request),
+                Some(Entry::Read(request) | Entry::Sync(request)) => self.read(cx, &store, request),
                 Some(Entry::Refused(request, code)) => self.refuse(cx, &store, &request, code),
             }
         }

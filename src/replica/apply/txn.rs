@@ -125,7 +125,6 @@ impl Applier {
                 self.report.count_reply();
                 cx.wakeups.add(&origin.conn);
             }
-            Source::Confirms(request) => self.read(cx, store, *request),
             Source::Resumes(conn, session) => connect::take_over(cx, conn, session, header.zxid),
             Source::Own | Source::Elsewhere | Source::Queued => {}
         }

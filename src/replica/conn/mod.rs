@@ -117,6 +117,12 @@ impl Queue {
         self.bytes.len() + self.long.as_ref().map_or(0, |long| long.size.min(OUTGOING_HIGH_WATER))
     }
 
+    /// The last bytes of a connection are never held back: the close that follows them alerts the client at once.
+    #[inline]
+    fn may_leave(&self, may_send: impl FnOnce() -> bool) -> bool {
+        self.len() == 0 || self.close || may_send()
+    }
+
     /// Moves the queued bytes to the end of `into`. `limit` applies only to long answers.
     fn take(&mut self, into: &mut Vec<u8>, limit: usize) -> Outgoing {
         if let Some(long) = &mut self.long {
@@ -525,9 +531,11 @@ impl Conn {
         self.take(&mut self.queue.lock(), into, usize::MAX)
     }
 
-    /// As [`Conn::take_outgoing`], but of a long answer only the next portion.
-    pub fn take_portion(&self, into: &mut Vec<u8>) -> Outgoing {
-        self.take(&mut self.queue.lock(), into, OUTGOING_PORTION)
+    /// As [`Conn::take_outgoing`], but of a long answer only the next portion, and nothing if `may_send` says no. That is
+    /// asked under the queue's lock, so its answer holds for all bytes that are taken.
+    pub fn take_portion(&self, into: &mut Vec<u8>, may_send: impl FnOnce() -> bool) -> Option<Outgoing> {
+        let mut q = self.queue.lock();
+        q.may_leave(may_send).then(|| self.take(&mut q, into, OUTGOING_PORTION))
     }
 
     /// Holds back the queue until the audit records up to `place` are on disk.
@@ -537,9 +545,15 @@ impl Conn {
 
     /// Like [`Conn::take_portion`], but takes nothing unless the audit records that the queue waits for are at or before
     /// `safe`. A record is registered before its reply is queued, so checking under the queue's lock cannot miss one.
-    pub fn take_if_recorded(&self, safe: u64, into: &mut Vec<u8>) -> Option<Outgoing> {
+    pub fn take_if_recorded(
+        &self,
+        safe: u64,
+        into: &mut Vec<u8>,
+        may_send: impl FnOnce() -> bool,
+    ) -> Option<Outgoing> {
         let mut q = self.queue.lock();
-        (self.record.load(Ordering::Acquire) <= safe).then(|| self.take(&mut q, into, OUTGOING_PORTION))
+        let is_recorded = self.record.load(Ordering::Acquire) <= safe;
+        (is_recorded && q.may_leave(may_send)).then(|| self.take(&mut q, into, OUTGOING_PORTION))
     }
 
     /// Gives the queue an empty buffer with capacity, unless it has one, so that the next answers need no allocation.

@@ -5,15 +5,18 @@ use super::{Node, Parts};
 use crate::disk::Durable;
 use crate::peer::{Forwarded, Revalidation, Touch};
 use crate::replica::admit::Standing;
+use crate::replica::lease::Contact;
 use crate::replica::observe::Event;
 use crate::replica::propose::Deferred;
 use crate::replica::request::{Pending, Source};
 use crate::replica::role::{LearnerLink, RoleState, ToLeader};
 use crate::replica::session::connect;
+use crate::session::Report;
 use crate::txn::{self, TxnError};
 use crate::types::stages::StageTimes;
 use crate::types::{Id, LinkId, Now, ServerId, Zxid};
 use crate::zab::Proposal;
+use crate::zab::leader::SyncOrigin;
 
 /// Why a learner cannot take a proposal.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -39,6 +42,19 @@ impl Node {
     /// Everything up to here is durable on this member. The node only measures how long that took.
     pub fn handle_logged(&mut self, upto: &Durable<Zxid>, now: Now) {
         self.applier.note_logged(&self.shared, *upto.get(), now);
+    }
+
+    /// What the last [`Node::renew_lease`] was given.
+    pub fn contact(&self) -> Contact {
+        self.shared.lease.contact()
+    }
+
+    /// Lets output flow to the clients for as long as `contact` allows.
+    #[inline]
+    pub fn renew_lease(&mut self, contact: Contact) {
+        for conn in self.shared.lease.renew(contact).values() {
+            self.wakeups.add(conn);
+        }
     }
 
     /// Applies nothing after this committed transaction until the stop is lifted with `None`.
@@ -74,10 +90,25 @@ impl Node {
         }
     }
 
-    /// The syncs of learners since the last call, in order, each with the transaction whose commit it must follow.
-    pub fn take_syncs(&mut self, into: &mut Vec<(LinkId, Zxid)>) {
+    /// The syncs since the last call, in order, each with the transaction whose commit it must follow.
+    pub fn take_syncs(&mut self, into: &mut Vec<(SyncOrigin, Zxid)>) {
         if let Some(leader) = self.role.leader_mut() {
             leader.take_syncs(into);
+        }
+    }
+
+    /// A quorum has confirmed this leader for the oldest unconfirmed sync of its own clients.
+    pub fn sync_confirmed(&mut self, now: Now) {
+        if self.role.leader().is_some() {
+            let Parts { mut cx, applier, .. } = self.parts(now);
+            applier.confirm_sync(&mut cx);
+        }
+    }
+
+    /// A learner has answered. Sessions whose clients may be connected to it wait for its reports.
+    pub fn record_report(&mut self, learner: ServerId, report: Report) {
+        if self.role.leader().is_some() {
+            self.shared.sessions.lock().record_report(learner, report);
         }
     }
 

@@ -4,7 +4,7 @@
 //! and every sync in one answer. A write that cannot be decoded or is refused becomes an error transaction.
 
 use super::inputs::{Requester, Sender};
-use super::{Admitter, confirms_syncs, propose};
+use super::{Admitter, propose};
 use crate::auth::rules::{Rule, rule};
 use crate::error::Code;
 use crate::jute::Reader;
@@ -17,6 +17,7 @@ use crate::replica::request::Source;
 use crate::replica::role::{LearnerLink, Owner};
 use crate::txn::{Txn, kind};
 use crate::types::{Id, LinkId};
+use crate::zab::leader::SyncOrigin;
 
 impl Admitter {
     /// Handles a request of a learner's client. Does nothing if this node no longer leads.
@@ -32,7 +33,7 @@ impl Admitter {
         let session = request.session;
         let xid = request.cxid;
         let op = match OpCode::from_number(request.op) {
-            Some(OpCode::Sync) => return self.forwarded_sync(cx, applier, from.link),
+            Some(OpCode::Sync) => return leader.queue_sync(SyncOrigin::Learner(from.link), cx.proposer.last()),
             Some(OpCode::CreateSession) => return self.forwarded_session(cx, applier, from, &request),
             Some(OpCode::CloseSession) => {
                 return self.close_session(cx, applier, session, xid, Source::Elsewhere, None);
@@ -96,17 +97,6 @@ impl Admitter {
         }
         if let Some(record) = record {
             propose(cx, applier, record, Source::Elsewhere, None);
-        }
-    }
-
-    /// Fixes the position of a learner's sync among the transactions.
-    fn forwarded_sync(&mut self, cx: &mut Context<'_>, applier: &mut Applier, link: LinkId) {
-        if confirms_syncs(cx) {
-            // The sync follows the commit of this transaction, which proves that a quorum still follows this leader.
-            self.propose_empty(cx, applier, Source::Own);
-        }
-        if let Some(leader) = cx.role.leader_mut() {
-            leader.queue_sync(link, cx.proposer.last());
         }
     }
 }

@@ -30,6 +30,7 @@ use crate::proto::OpCode;
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, SessionId, Zxid, mutant};
+use crate::zab::leader::SyncOrigin;
 use inputs::{OpenRequest, Requester, Sender};
 use std::cell::OnceCell;
 use std::collections::VecDeque;
@@ -54,8 +55,12 @@ impl Admitter {
             (Some(op), None) if !op.is_ordered() || op == OpCode::Sync => {
                 if is_closing(&request.conn) {
                     Entry::Refused(request, Code::SessionExpired)
-                } else if op == OpCode::Sync && confirms_syncs(cx) {
-                    return self.propose_empty(cx, applier, Source::Confirms(Box::new(request)));
+                } else if op == OpCode::Sync
+                    && cx.shared.config.linearizable_sync
+                    && let Some(leader) = cx.role.leader_mut()
+                {
+                    leader.queue_sync(SyncOrigin::Leader, cx.proposer.last());
+                    Entry::Sync(request)
                 } else {
                     Entry::Read(request)
                 }
@@ -153,8 +158,8 @@ impl Admitter {
         Some(zxid)
     }
 
-    /// Proposes a transaction that changes nothing. Its commit proves that a quorum still follows this leader. It has
-    /// no session, so that no learner takes it for the answer to a request.
+    /// Proposes a transaction that changes nothing. It has no session, so that no learner takes it for the answer to a
+    /// request.
     pub fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier, source: Source) {
         let Some(zxid) = self.next_zxid(cx) else { return cx.abandon(source) };
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: cx.now.wall_ms, kind: kind::ERROR };
@@ -252,9 +257,4 @@ fn propose(
     if mutant::on("reply-before-sync") {
         applier.commit(cx, zxid);
     }
-}
-
-/// Whether a sync is answered only after a quorum has confirmed that this server still leads.
-fn confirms_syncs(cx: &Context<'_>) -> bool {
-    cx.shared.config.linearizable_sync && !mutant::on("sync-unconfirmed") && cx.role.leader().is_some()
 }

@@ -9,6 +9,7 @@ use crate::peer::{Revalidation, Touch};
 use crate::replica::admit::Standing;
 use crate::session::{Silence, Tracker};
 use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};
+use crate::zab::leader::SyncOrigin;
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// Where a session's client is connected.
@@ -38,8 +39,8 @@ pub struct LeaderState {
     ended_in_order: VecDeque<SessionId>,
     /// When each learner last reported which of its sessions it has heard from.
     reported: HashMap<ServerId, Instant>,
-    /// Links with a sync to answer, in order, each with the last transaction that was admitted before the sync.
-    syncs: Vec<(LinkId, Zxid)>,
+    /// Syncs to answer, in order, each with the last transaction that was admitted before it.
+    syncs: Vec<(SyncOrigin, Zxid)>,
     /// Answers to learners whose clients want to resume their sessions, in order, each with the last transaction that
     /// was admitted before it.
     revalidations: Vec<(LinkId, Revalidation, Zxid)>,
@@ -138,15 +139,15 @@ impl LeaderState {
         into.append(&mut self.revalidations);
     }
 
-    /// Queues the answer to a learner's sync, to be sent directly after the commit of `after`.
-    pub fn queue_sync(&mut self, link: LinkId, after: Zxid) {
+    /// Queues the answer to a sync, which follows the commit of `after`.
+    pub fn queue_sync(&mut self, origin: SyncOrigin, after: Zxid) {
         // When the epoch has no zxid left, requests are dropped, and a sync must not overtake them.
         if !self.is_exhausted {
-            self.syncs.push((link, after));
+            self.syncs.push((origin, after));
         }
     }
 
-    pub fn take_syncs(&mut self, into: &mut Vec<(LinkId, Zxid)>) {
+    pub fn take_syncs(&mut self, into: &mut Vec<(SyncOrigin, Zxid)>) {
         into.append(&mut self.syncs);
     }
 

@@ -4,6 +4,7 @@ use super::*;
 use crate::peer::{Forwarded, Revalidation};
 use crate::types::LinkId;
 use crate::zab::Proposal;
+use crate::zab::leader::SyncOrigin;
 use std::collections::VecDeque;
 
 /// What a leader sends.
@@ -66,7 +67,8 @@ impl Ensemble {
 
         let mut words = Vec::new();
         self.members[0].node.take_revalidations(&mut words);
-        let syncs = syncs.into_iter().map(|(link, after)| (after, link, Down::Sync));
+        // A test confirms the syncs of the leader's own clients itself.
+let syncs = syncs.into_iter().filter_map(|(origin, after)| match origin { SyncOrigin::Learner(link) => Some((after, link, Down::Sync)), _ => None, });
         let words = words.into_iter().map(|(link, word, after)| (after, link, Down::Word(word)));
         for (after, link, answer) in syncs.chain(words) {
             if self.open.contains(&after) {

@@ -86,7 +86,7 @@ fn a_long_answer_leaves_in_portions_and_what_comes_later_follows_it() {
     let (mut bytes, mut portions) = (Vec::new(), 0);
     loop {
         let mut portion = Vec::new();
-        let more = c.take_portion(&mut portion).more;
+        let more = c.take_portion(&mut portion, || true).unwrap().more;
         assert!(portion.len() <= OUTGOING_PORTION + 100);
         bytes.append(&mut portion);
         portions += 1;

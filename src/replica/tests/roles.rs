@@ -275,38 +275,43 @@ fn a_read_only_server_without_local_sessions_has_none_to_give() {
 }
 
 #[test]
-fn a_sync_that_a_quorum_confirms_is_answered_behind_a_commit_of_its_own() {
+fn a_sync_at_the_leader_keeps_its_place_until_a_quorum_has_confirmed_it() {
     let mut e = Ensemble::new(2, |c| c.linearizable_sync = true);
-    let (a, b) = (e.connect(0), e.connect(1));
+    let syncer = e.connect(0);
+    let reader = e.connect(0);
     let before = e.history.len();
     let sync = Request::Sync { path: "/".into() };
-    e.send(0, &a, 1, OpCode::Sync, &sync);
-    e.send(1, &b, 1, OpCode::Sync, &sync);
-    e.up(1);
-    assert_eq!(e.history.len(), before + 2);
-    assert_eq!(e.headers(0, &a), vec![]);
-    e.commit();
-    assert_eq!(e.headers(0, &a), vec![(1, 0)]);
-    assert_eq!(e.headers(1, &b), vec![]);
+    let exists = Request::Exists { path: "/".into(), watch: false };
+    e.send(0, &syncer, 1, OpCode::Sync, &sync);
+    e.send(0, &syncer, 2, OpCode::Exists, &exists);
+    e.send(0, &syncer, 3, OpCode::Sync, &sync);
+    e.send(0, &reader, 1, OpCode::Exists, &exists);
     e.settle();
-    assert_eq!(e.headers(1, &b), vec![(1, 0)]);
-    e.assert_equal();
+    assert_eq!(e.headers(0, &syncer), vec![]);
+    assert_eq!(e.headers(0, &reader), vec![(1, 0)], "another session does not wait");
+    let now = e.leader().now;
+    e.leader().node.sync_confirmed(now);
+    assert_eq!(e.headers(0, &syncer), vec![(1, 0), (2, 0)]);
+    e.leader().node.sync_confirmed(now);
+    assert_eq!(e.headers(0, &syncer), vec![(3, 0)]);
+    assert_eq!(e.history.len(), before, "a sync takes no transaction");
 }
 
 #[test]
-fn a_confirmed_sync_of_a_learner_does_not_wait_for_later_writes() {
+fn a_sync_of_a_learner_does_not_wait_for_later_writes() {
     let mut e = Ensemble::new(2, |c| c.linearizable_sync = true);
     let syncer = e.connect(1);
     let writer = e.connect(1);
+    e.send(1, &writer, 1, OpCode::Create, &create("/earlier", 0));
     e.send(1, &syncer, 1, OpCode::Sync, &Request::Sync { path: "/".into() });
-    e.send(1, &writer, 1, OpCode::Create, &create("/later", 0));
+    e.send(1, &writer, 2, OpCode::Create, &create("/later", 0));
     while e.up(1) {}
     while e.down(1) {}
-    assert_eq!(e.headers(1, &syncer), vec![], "no quorum has confirmed the leader yet");
+    assert_eq!(e.headers(1, &syncer), vec![], "the earlier write is not committed yet");
     e.commit();
     while e.down(1) {}
     assert_eq!(e.headers(1, &syncer), vec![(1, 0)]);
-    assert_eq!(e.headers(1, &writer), vec![]);
+    assert_eq!(e.headers(1, &writer), vec![(1, 0)]);
 }
 
 /// A transaction whose digest is not what it makes of the tree.

@@ -270,15 +270,24 @@ impl Hold {
     }
 
     /// Takes a connection's outgoing bytes, if every record about them is on the disk; else
-    /// the connection is woken when more records are.
-    pub fn take_outgoing(&self, conn: &Arc<Conn>, into: &mut Vec<u8>) -> Option<Outgoing> {
-        let taken = conn.take_if_recorded(self.safe.load(Ordering::Acquire), into);
-        if taken.is_some() {
+    /// the connection is woken when more records are. `may_send` is as in [`Conn::take_portion`].
+    pub fn take_outgoing(
+        &self,
+        conn: &Arc<Conn>,
+        into: &mut Vec<u8>,
+        may_send: impl Fn() -> bool,
+    ) -> Option<Outgoing> {
+        let mut is_recorded = false;
+        let taken = conn.take_if_recorded(self.safe.load(Ordering::Acquire), into, || {
+            is_recorded = true;
+            may_send()
+        });
+        if taken.is_some() || is_recorded {
             return taken;
         }
         self.waiting.lock().push(Arc::clone(conn));
         // What became safe before it stood in the list would not wake it.
-        conn.take_if_recorded(self.safe.load(Ordering::Acquire), into)
+        conn.take_if_recorded(self.safe.load(Ordering::Acquire), into, may_send)
     }
 
     /// `service` is called when records cannot be written (false), and when they can again.

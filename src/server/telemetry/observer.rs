@@ -7,6 +7,7 @@
 //! * Log lines name sessions and addresses, never data, passwords or tokens.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tracing::{debug, error, info, warn};
 
@@ -16,7 +17,7 @@ use super::request_metrics::{RequestMetrics, aged};
 use crate::auth::sasl::{Mechanism, Refusal};
 use crate::config::Settings;
 use crate::error::Code;
-use crate::limits::FREED_AT_ONCE;
+use crate::limits::{FREED_AT_ONCE, OUTPUT_HELD_LOGGED_MS};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::proto::EventKind;
@@ -24,8 +25,8 @@ use crate::replica::{Conn, Event, HoldEvent, Observe, SessionEvent, operation_of
 use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
-use crate::types::SessionId;
 use crate::types::decision::Decision;
+use crate::types::{OnceEvery, SessionId};
 
 /// Takes note of what the node does.
 pub struct Observer {
@@ -36,6 +37,7 @@ pub struct Observer {
     /// A member that loses its role drops all its connections in one step.
     drop_lines: LogLimit,
     quota_lines: LogLimit,
+    held_lines: OnceEvery,
     measures: RequestMetrics,
     /// Is there a name that clients of the `ensemble` scheme have to say?
     named: bool,
@@ -46,8 +48,8 @@ impl Observer {
     pub fn new(metrics: Arc<Metrics>, audit: Option<Audit>, settings: &Settings) -> Observer {
         let measures = RequestMetrics::new(Arc::clone(&metrics), settings);
         let named = !settings.auth.ensemble_auth_names.is_empty();
-        let (refusals, drop_lines, quota_lines) = Default::default();
-        Observer { metrics, audit, refusals, drop_lines, quota_lines, measures, named }
+        let (refusals, drop_lines, quota_lines, held_lines) = Default::default();
+        Observer { metrics, audit, refusals, drop_lines, quota_lines, held_lines, measures, named }
     }
 
     fn quota_exceeded(&self, excess: &QuotaExceeded) {
@@ -57,6 +59,17 @@ impl Observer {
         }
         if let Some(suppressed) = self.quota_lines.passes(clock::mono()) {
             warn!(path = quota_path, ?kind, usage, limit, hard, suppressed, "Quota exceeded");
+        }
+    }
+
+    fn output_held(&self, unconfirmed_for: Duration) {
+        self.metrics.own.output_held.inc();
+        if self.held_lines.passes(clock::mono(), OUTPUT_HELD_LOGGED_MS) {
+            warn!(
+                "holding back replies and events: this member's contact with a leader and its quorum was last \
+                 confirmed {} ms ago; check the network between the members, and their load",
+                unconfirmed_for.as_millis()
+            );
         }
     }
 
@@ -221,6 +234,7 @@ impl Observe for Observer {
                     info!(session = %conn.session_id(), peer = %conn.peer, suppressed, "connection dropped: {why}");
                 }
             }
+            Event::OutputHeld { unconfirmed_for } => self.output_held(unconfirmed_for),
             Event::QuotaExceeded(excess) => self.quota_exceeded(excess),
         }
     }

@@ -1,4 +1,4 @@
-//! The broadcast phase of a leader: proposals, acknowledgements, commits, and the syncs and requests of learners.
+//! The broadcast phase of a leader: proposals, acknowledgements, commits, and the requests of learners.
 //!
 //! # Invariants
 //!
@@ -66,29 +66,6 @@ impl Leader {
         true
     }
 
-    /// Answers a learner's sync directly after the commit of `after`, the last transaction that was admitted before it.
-    ///
-    /// The caller passes syncs in the order of their admission, and before it polls for output again. If `after` was
-    /// never proposed, because the leadership is ending, the sync is never answered, just like that transaction.
-    pub fn sync(&mut self, link: LinkId, after: Zxid) {
-        let committed = self.window.end();
-        invariant!(committed <= after, "{committed} is committed before a sync that follows {after}");
-        let after = if mutant::on("sync-after-later-proposals") { self.proposed } else { after };
-        self.syncs.push_back((after, link));
-        self.answer_syncs();
-    }
-
-    /// Answers the syncs for which every earlier transaction is committed.
-    fn answer_syncs(&mut self) {
-        while let Some((after, link)) = self.syncs.front().copied()
-            && after <= self.proposed
-            && self.outstanding.front().is_none_or(|oldest| oldest.proposal.zxid > after)
-        {
-            self.syncs.pop_front();
-            self.send(link, Packet::bare(PacketKind::Sync, Zxid::ZERO));
-        }
-    }
-
     /// Handles a packet of a learner that has acknowledged NEWLEADER.
     pub(super) fn hear_learner(&mut self, link: LinkId, packet: Packet, now: Instant) -> Result<(), String> {
         let Some(&Peer { server, observer, .. }) = self.peers.get(link) else { return Ok(()) };
@@ -108,7 +85,10 @@ impl Leader {
                 self.hand_over_acked(link, packet.zxid);
             }
             PacketKind::Ping => {
-                let touches = Touch::decode_list(&data).map_err(bad)?;
+                let mut touches = Touch::decode_list(&data).map_err(bad)?;
+                let round = Pong::from_zxid(packet.zxid).round;
+                let asked = self.peers.get_mut(link).and_then(|peer| peer.ping_timer.answered(round));
+                self.responses.record(server, asked, &mut touches);
                 if !touches.is_empty() {
                     self.out.push_back(LeaderOutput::Touched { server, touches });
                 }
@@ -162,6 +142,7 @@ impl Leader {
                 && self.held_until(next).is_none()
                 && let Some(next) = self.outstanding.pop_front()
             {
+                self.answer_syncs_before(next.proposal.zxid);
                 leads_on = self.commit(next);
                 self.answer_revalidations();
                 // One acknowledgement often commits several proposals. A sync that was admitted between two of them
@@ -171,9 +152,8 @@ impl Leader {
                 }
             }
         }
-        if mutant::on("sync-after-later-commits") {
-            self.answer_syncs();
-        }
+        // A round of pings may have been confirmed.
+        self.answer_syncs();
         self.flow.held_until = self.outstanding.front().and_then(|head| self.held_until(head));
         let end = self.window.end();
         if end > before {

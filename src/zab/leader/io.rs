@@ -110,6 +110,8 @@ pub enum LeaderOutput {
     },
     /// Everything up to here is committed.
     Commit(Zxid),
+    /// The oldest sync of the leader's own clients may be answered.
+    SyncConfirmed,
     /// A learner forwards a client's request.
     Request {
         /// The connection.

@@ -24,6 +24,7 @@ mod io;
 mod liveness;
 mod rounds;
 mod sync;
+mod syncs;
 
 #[cfg(test)]
 mod tests;
@@ -31,10 +32,12 @@ mod tests;
 pub use catch_up::Pace;
 pub use io::{LeaderInput, LeaderOutput, ToLearner};
 pub use rounds::ConfirmedRound;
+pub use syncs::SyncOrigin;
 
 use super::peers::{self, Peer, Peers};
 use super::quorum::Quorums;
 use super::silence::SilenceTimer;
+use super::responses::Responses;
 use super::types::{Promises, Proposal};
 use super::window::Window;
 use crate::disk::Durable;
@@ -45,6 +48,7 @@ use handover::HandOver;
 use rounds::Rounds;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
+use syncs::PendingSync;
 
 /// Epochs end with the sign of the zxid.
 const LAST_EPOCH: u32 = i32::MAX as u32;
@@ -120,9 +124,10 @@ pub struct Leader {
     window: Window,
     outstanding: VecDeque<Outstanding>,
     proposed: Zxid,
-    /// Syncs of learners in the order of their admission, each with the transaction whose commit it follows.
-    syncs: VecDeque<(Zxid, LinkId)>,
-    /// Answers to revalidations, in the same form.
+    /// In the order of their admission.
+    syncs: VecDeque<PendingSync>,
+    responses: Responses,
+/// Answers to revalidations in the same order, each with the transaction whose commit it follows.
     revalidations: VecDeque<(Zxid, LinkId, Revalidation)>,
     /// Members whose epoch is known, and who accepted the new one.
     known: BTreeSet<ServerId>,
@@ -178,6 +183,7 @@ impl Leader {
             outstanding: VecDeque::new(),
             syncs: VecDeque::new(),
             revalidations: VecDeque::new(),
+            responses: Responses::default(),
             known: BTreeSet::from([config.me]),
             accepted_by: BTreeSet::new(),
             supporters: BTreeSet::new(),
@@ -313,7 +319,12 @@ impl Leader {
         self.peers.iter().map(|(link, _)| link).collect()
     }
 
-    /// Syncs of learners that wait for a commit.
+    /// Takes a learner that has answered, directly or through a relay, and the time of the ping that it answered.
+    pub fn pop_response(&mut self) -> Option<(ServerId, Option<Instant>)> {
+        self.responses.pop()
+    }
+
+    /// Syncs that wait for a commit or for a round of pings.
     pub fn pending_syncs(&self) -> usize {
         self.syncs.len()
     }
@@ -381,7 +392,7 @@ impl Leader {
 
     fn forget(&mut self, link: LinkId) {
         self.electorate += 1;
-        self.syncs.retain(|(_, waiting)| *waiting != link);
+        self.syncs.retain(|sync| sync.origin != SyncOrigin::Learner(link));
         self.revalidations.retain(|(_, waiting, _)| *waiting != link);
         self.hand_over_lost(link);
     }

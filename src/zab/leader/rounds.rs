@@ -100,6 +100,9 @@ impl Leader {
             self.peers.active().filter(|(_, peer)| includes(peer)).map(|(link, _)| link).collect();
         for link in links {
             self.ping(link);
+            if let Some(peer) = self.peers.get_mut(link) {
+                peer.ping_timer.sent(round, now);
+            }
         }
         // The leader may be a quorum by itself.
         self.count_answers(now);

@@ -136,6 +136,7 @@ impl Leader {
         let end = peer.synced_to;
         peer.stage = At::Synced;
         peer.answers.record_newleader(self.rounds.upcoming());
+        self.responses.record_join(peer.server);
         peer.holds(end, now);
         let acked = peer.acked;
         let first = self.outstanding.iter().find(|o| o.proposal.zxid > acked);

@@ -112,7 +112,12 @@ impl Learner {
 
     /// Answers a ping with the sessions that were active since the last report, in as many packets as they need.
     pub fn pong(&mut self, zxid: Zxid, touches: &[Touch]) {
-        let all = self.relay.as_mut().map(|relay| relay.add_touches(touches));
+        let is_native = self.has_native_leader();
+        let all = self.relay.as_mut().map(|relay| {
+            let mut all = relay.add_touches(touches);
+            all.extend(relay.take_responses(self.heard).filter(|_| is_native));
+            all
+        });
         let mut rest = all.as_deref().unwrap_or(touches);
         // Only the last packet names the round, so that the leader vouches for complete reports only.
         let partial = Pong { round: Round::NEWLEADER, is_native: true }.to_zxid();

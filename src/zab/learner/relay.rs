@@ -17,10 +17,11 @@ use crate::peer::payload::{PROTOCOL, encode_number};
 use crate::peer::{
     Activation, Forwarded, LearnerInfo, Packet, PacketKind, Ping, Pong, Revalidation, Round, Touch,
 };
-use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid};
+use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};
 use crate::zab::choice::{Choice, choose, choose_by_log, stream};
 use crate::zab::leader::ToLearner;
 use crate::zab::peers::{Peer, Peers, Stage as At};
+use crate::zab::responses::Responses;
 use crate::zab::types::{LogView, Proposal};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -52,6 +53,8 @@ pub(super) struct Relay {
     renewals: BTreeMap<SessionId, VecDeque<Option<(LinkId, i32)>>>,
     /// Sessions that observers heard of since the leader was told last.
     touches: BTreeMap<SessionId, i32>,
+    /// Observers that have answered since then.
+    responses: Responses,
     next_ping: Instant,
     /// The last round of this relay's own pings.
     round: Round,
@@ -65,6 +68,7 @@ impl Relay {
             syncs: VecDeque::new(),
             renewals: BTreeMap::new(),
             touches: BTreeMap::new(),
+            responses: Responses::default(),
             next_ping: now,
             round: Round::NEWLEADER,
         }
@@ -112,6 +116,11 @@ impl Relay {
         let mut all = std::mem::take(&mut self.touches);
         all.extend(own.iter().map(|touch| (touch.session, touch.timeout)));
         all.into_iter().map(|(session, timeout)| Touch { session, timeout }).collect()
+    }
+
+    /// The entries that tell the leader which observers have answered. They follow the sessions of those observers.
+    pub fn take_responses(&mut self, now: Instant) -> impl Iterator<Item = Touch> + use<> {
+        self.responses.take_entries(now).filter(|_| !mutant::on("silent-observer-unreported"))
     }
 
     /// When there is something to do; nothing without observers.
@@ -282,7 +291,10 @@ impl Learner {
             return Err(format!("{:?} {} instead of the ACK of NEWLEADER", packet.kind, packet.zxid));
         }
         let needs = self.next_answer();
-        if let Some(peer) = self.relay.as_mut().and_then(|relay| relay.peers.get_mut(link)) {
+        if let Some(relay) = &mut self.relay
+            && let Some(peer) = relay.peers.get_mut(link)
+        {
+            relay.responses.record_join(peer.server);
             peer.stage = At::Active;
             peer.answers.record_newleader(needs);
         }
@@ -302,9 +314,12 @@ impl Learner {
             // The second acknowledgement of NEWLEADER.
             PacketKind::Ack => {}
             PacketKind::Ping => {
-                let touches = Touch::decode_list(&data).map_err(|e| e.to_string())?;
-                relay.heard_of(&touches);
+                let mut touches = Touch::decode_list(&data).map_err(|e| e.to_string())?;
                 let pong = Pong::from_zxid(packet.zxid);
+                if let Some(peer) = relay.peers.get_mut(link) {
+                    relay.responses.record(peer.server, peer.ping_timer.answered(pong.round), &mut touches);
+                }
+                relay.heard_of(&touches);
                 if let Some(peer) = relay.peers.get_mut(link).filter(|_| pong.round <= relay.round) {
                     peer.answers.record(pong, needs);
                 }
@@ -391,10 +406,15 @@ impl Learner {
         // While the leader's own pings wait behind a large proposal, the timer shows that this relay is alive.
         let interval = self.pings.last.map(|ping| ping.interval * 2);
         relay.next_ping = now + interval.unwrap_or(self.config.tick / 2);
+        if interval.is_none() && now.since(self.heard) > self.config.tick {
+            // An observer takes such a ping as a sign that the leader is alive, and keeps answering its clients.
+            return;
+        }
         relay.round = relay.round.next();
-        for (link, peer) in relay.peers.active() {
+        for (link, peer) in relay.peers.iter_mut().filter(|(_, peer)| peer.stage == At::Active) {
             let packet = match interval {
                 Some(interval) => {
+                    peer.ping_timer.sent(relay.round, now);
                     Ping { round: relay.round, interval, vouched: peer.answers.vouched() }.to_packet()
                 }
                 None => Packet::bare(PacketKind::Ping, self.window.end()),

@@ -195,6 +195,19 @@ fn observers_are_pinged_and_what_they_heard_of_goes_to_the_leader() {
 }
 
 #[test]
+fn observers_are_not_pinged_while_a_zookeeper_leader_is_silent() {
+    let mut rig = rig();
+    rig.observed(A, 9);
+    rig.now = rig.now + Duration::from_millis(1500);
+    rig.learner.timeout(rig.now);
+    assert_eq!(rig.out(), NOTHING);
+    rig.now = rig.now + Duration::from_millis(500);
+    rig.bare(PacketKind::Ping, z(5, 0));
+    rig.learner.timeout(rig.now);
+    assert_eq!(rig.out(), ["2< Ping 0x300000002"]);
+}
+
+#[test]
 fn a_reconfiguration_activates_behind_the_follower_too() {
     let mut rig = rig();
     rig.observed(A, 9);

@@ -22,6 +22,7 @@ mod i12;
 mod i13;
 mod i14;
 mod i15;
+mod i16;
 
 pub use i10::sessions_in;
 
@@ -145,6 +146,13 @@ pub enum Seen<'a> {
         /// The node.
         path: &'a str,
     },
+    /// A client has received bytes, or has lost its connection.
+    Believes {
+        /// The client's number.
+        client: usize,
+        /// Its session, and until when it trusts it.
+        belief: Option<(i64, Time)>,
+    },
     /// Some time went by.
     Tick,
     /// All is healed, and not everything has come back in time.
@@ -207,6 +215,7 @@ impl Checks {
             Box::new(i13::Watches),
             Box::new(i14::DiskFaults),
             Box::new(i15::ComesBack),
+            Box::new(i16::OneHolder::default()),
         ];
         Checks { list, only, off }
     }

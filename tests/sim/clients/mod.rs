@@ -256,7 +256,17 @@ impl Client {
 
     /// Was its server silent for too long?
     pub fn is_left_alone(&self, now: Time) -> bool {
-        now > self.heard + Time::from(self.timeout.unsigned_abs()) * MS * 2 / 3
+        now > self.gives_up_at()
+    }
+
+    fn gives_up_at(&self) -> Time {
+        self.heard + Time::from(self.timeout.unsigned_abs()) * MS * 2 / 3
+    }
+
+    /// The session that it has reason to trust, and until when.
+    pub fn belief(&self) -> Option<(i64, Time)> {
+        let (session, _) = self.session.as_ref().filter(|_| self.phase == Phase::There && !self.peeking)?;
+        Some((*session, self.gives_up_at()))
     }
 
     /// Has it been silent itself for so long that a ping is due?

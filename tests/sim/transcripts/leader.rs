@@ -23,7 +23,7 @@ use super::words::{
 use oxkeeper::peer::payload::encode_number;
 use oxkeeper::peer::{LearnerInfo, Packet, PacketKind, Touch};
 use oxkeeper::types::{Instant, LinkId, SessionId, Zxid};
-use oxkeeper::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, ToLearner};
+use oxkeeper::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, SyncOrigin, ToLearner};
 use oxkeeper::zab::{LogView, Promises, Quorum, Quorums, Window};
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -113,7 +113,7 @@ impl Leads {
         let leader = self.leader.as_mut().expect("a leader");
         match first {
             "timer" => leader.timeout(now),
-            "sync" => leader.sync(LinkId(next(words)), next_zxid(words)),
+            "sync" => leader.sync_unconfirmed(SyncOrigin::Learner(LinkId(next(words))), next_zxid(words)),
             "propose" => {
                 let zxid = next_zxid(words);
                 let proposal = match words.peek() {
@@ -217,6 +217,7 @@ fn show(output: LeaderOutput) -> String {
             format!("configuration {:x} is {what}, leader {designated:?}", ensemble.version)
         }
         LeaderOutput::HandedOver { to } => format!("hands over to {to}"),
+        LeaderOutput::SyncConfirmed => "sync confirmed".to_owned(),
         LeaderOutput::Kept(why) => format!("leads on: {why}"),
         LeaderOutput::StepDown(why) => format!("steps down: {why}"),
     }

@@ -300,6 +300,7 @@ impl World {
         if self.plan.seed % 13 == 12 && self.plan.clients_notice > Disruption::Nothing {
             config.hold = Duration::ZERO;
         }
+        config.relays = self.plan.shape.relays;
         if self.plan.shape.second_site {
             config.second_site = config.ensemble.observers().collect();
             config.relays = self.plan.seed % 2 == 1;

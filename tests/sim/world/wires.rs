@@ -8,9 +8,9 @@
 use super::{Event, TICK, World};
 use crate::book::id;
 use crate::check::{Seen, View};
-use crate::clients::Phase;
+use crate::clients::{Mix, Phase};
 use crate::heap::{MS, Time};
-use crate::net::{Who, exponential};
+use crate::net::{Port, Who, exponential};
 use crate::plan::Disruption;
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::{ConnectResponse, ReplyHeader, WatcherEvent, xid};
@@ -61,6 +61,10 @@ impl World {
     pub(super) fn client(&mut self, number: usize) {
         let (now, depth) = (self.heap.now(), self.plan.shape.depth);
         let c = &mut self.clients[number];
+        let is_idle = self.plan.shape.idle_from.is_some_and(|from| (from..self.plan.length).contains(&now));
+        if is_idle && number > 0 {
+            c.asks_at = now + 2 * LOOK;
+        }
         let asking = self.asking && now >= c.asks_at;
         if asking {
             c.asks_at = now + exponential(&mut c.rng, self.plan.shape.think).max(MS);
@@ -76,6 +80,9 @@ impl World {
                 if asking && c.sent.len() < depth {
                     let body = match c.rng.below(40) {
                         _ if c.reads_only => c.peek(&self.plan.shape.mix, self.floor, now),
+                        _ if number > 0 && self.plan.shape.single_writer => {
+                            c.ask(&Mix { writes: 0, ..self.plan.shape.mix }, self.floor, now)
+                        }
                         0 => {
                             let step = c.rng.below(6);
                             c.lay_ground(step, self.floor, now)
@@ -94,6 +101,10 @@ impl World {
     /// Any member will do, as a client's shuffled list has it.
     fn dial_member(&mut self, number: usize) {
         let who = self.clients[number].rng.below(self.machines.len() as u64) as Who;
+        let reaches = |other| other != who && self.net.reaches(who, other, Port::Quorum);
+        if number == 0 && self.plan.shape.single_writer && !(0..self.machines.len()).any(reaches) {
+            return;
+        }
         self.next_wire += 1;
         let wire = self.next_wire;
         let now = self.heap.now();
@@ -129,6 +140,7 @@ impl World {
     pub(super) fn leave(&mut self, number: usize) {
         let wire = self.clients[number].wire;
         self.clients[number].lose_connection();
+        self.see(&Seen::Believes { client: number, belief: None });
         let told = self.outside.below(4) != 0;
         let way = self.outside_way();
         let Some(w) = self.wires.get_mut(&wire) else { return };
@@ -232,12 +244,17 @@ impl World {
         p.member.take_dirty_conns(&mut touched);
         touched.iter().for_each(|conn| conn.wake());
         let last = p.shared.store().tree.last_zxid().0;
+        let shared = p.shared.clone();
+        let now = self.now(who).mono;
         let life = self.machines[who].life;
         let mut out = Vec::new();
         for (number, w) in &self.wires {
             let Some(conn) = w.conn.as_ref().filter(|_| w.who == who && w.life == life) else { continue };
             let mut bytes = Vec::new();
-            let close = conn.take_outgoing(&mut bytes).close_after;
+            let close = match conn.take_portion(&mut bytes, || shared.may_send(conn, now)) {
+                Some(taken) if taken.more => conn.take_outgoing(&mut bytes).close_after,
+                taken => taken.is_some_and(|taken| taken.close_after),
+            };
             if !bytes.is_empty() || close {
                 out.push((*number, bytes, close));
             }
@@ -280,6 +297,10 @@ impl World {
     pub(super) fn frames(&mut self, wire: u64, bytes: &[u8], close: bool, last: i64) {
         let Some(w) = self.wires.get(&wire) else { return };
         let (number, who, left) = (w.client, w.who, w.left);
+        // A real client has a timer for this, so bytes that come too late do not revive its connection.
+        if self.clients[number].wire == wire && self.clients[number].is_left_alone(self.heap.now()) {
+            self.leave(number);
+        }
         if !left {
             let mut r = Reader::new(bytes);
             while !r.is_empty() && self.clients[number].wire == wire {
@@ -293,6 +314,7 @@ impl World {
         if close {
             self.wires.remove(&wire);
         }
+        self.see(&Seen::Believes { client: number, belief: self.clients[number].belief() });
     }
 
     fn incoming(&mut self, number: usize, who: Who, frame: &[u8], last: i64) {

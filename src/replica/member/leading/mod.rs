@@ -19,9 +19,10 @@ use super::role_end::{Appointment, Inheritance, RoleEnd};
 use super::status::MemberStatus;
 use crate::disk::Durable;
 use crate::peer::{Packet, PacketKind, PeerState, Position, Revalidation};
-use crate::replica::{CannotPropose, DiskOp, Event, Input, LearnerLink, Standing};
+use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, Standing};
+use crate::session::Report;
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid, mutant};
-use crate::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput};
+use crate::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, SyncOrigin};
 use crate::zab::{Proposal, Vote, Window};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -61,8 +62,8 @@ pub(super) struct Leading {
     designated: Option<Appointment>,
     // Buffers for the node's outputs. They are empty between calls, and kept to avoid an allocation per request.
     proposals: Vec<Proposal>,
-    syncs: Vec<(LinkId, Zxid)>,
-    revalidations: Vec<(LinkId, Revalidation, Zxid)>,
+syncs: Vec<(SyncOrigin, Zxid)>,
+revalidations: Vec<(LinkId, Revalidation, Zxid)>,
 }
 
 impl Leading {
@@ -262,9 +263,22 @@ impl Leading {
             progressed = true;
             self.begin_service(cx, now)?;
         }
+        self.record_contact(cx, now);
         match cx.node.step_down() {
             Some(why) => Err(RoleEnd::CannotPropose(why)),
             None => Ok(progressed),
+        }
+    }
+
+    /// Tells the node how recently a quorum has followed this leader, and how far each learner has reported.
+    fn record_contact(&mut self, cx: &mut Context, now: Now) {
+        if let Some(confirmed) = self.leader.confirmed() {
+            cx.node.renew_lease(Contact::confirmed_at(confirmed));
+        }
+        while let Some((learner, asked)) = self.leader.pop_response() {
+            // A learner names its active sessions only twice a tick, and not in every answer.
+            let complete_until = asked.and_then(|asked| asked.checked_sub(cx.config.tick / 2));
+            cx.node.record_report(learner, Report { complete_until, answered: now.mono });
         }
     }
 
@@ -304,8 +318,12 @@ impl Leading {
         }
         // One step may admit many queued requests, so a sync need not follow the last of these proposals. It names the
         // proposal that it follows.
-        for (link, after) in self.syncs.drain(..) {
-            self.leader.sync(link, after);
+        for (origin, after) in self.syncs.drain(..) {
+            if cx.config.replica.linearizable_sync {
+                self.leader.sync(origin, after, now.mono);
+            } else {
+                self.leader.sync_unconfirmed(origin, after);
+            }
         }
         for (link, revalidation, after) in self.revalidations.drain(..) {
             self.leader.revalidated(link, revalidation, after);
@@ -330,6 +348,7 @@ impl Leading {
             LeaderOutput::FindInLog { link, zxid } => cx.outbox.disk(DiskOp::Find { link, zxid }),
             LeaderOutput::Established { .. } => self.established(cx, now)?,
             LeaderOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
+            LeaderOutput::SyncConfirmed => cx.node.sync_confirmed(now),
             LeaderOutput::Request { link, server, request, auth } => {
                 cx.node.forwarded(LearnerLink { server, link }, request, auth, now);
                 self.forward_node_outputs(cx, now);

@@ -22,7 +22,7 @@ use super::role_end::{Appointment, Inheritance, RoleEnd};
 use super::status::MemberStatus;
 use crate::config::quorum::Ensemble;
 use crate::peer::{Notification, Packet, PacketKind, PeerState};
-use crate::replica::{DiskOp, Event, ToLeader, Work};
+use crate::replica::{Contact, DiskOp, Event, ToLeader, Work};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, mutant};
 use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, RelayConfig};
 use crate::zab::{Proposal, Vote, Window};
@@ -48,6 +48,10 @@ pub(super) struct Learning {
     is_observer: bool,
     uplink: Uplink,
     service: Service,
+    /// What the previous role had established. It counts until this leader has confirmed something newer.
+    earlier_contact: Contact,
+    /// When the last packet of the master arrived.
+    last_packet: Instant,
     /// The end of the log when the role began. What the leader replaces of it is saved from here.
     initial_window: Window,
     /// The role that a reconfiguration has assigned to this member for the time after this one.
@@ -90,6 +94,8 @@ impl Learning {
             is_observer,
             uplink: Uplink::open(choice, vote.leader, is_retry, &cx.config, &mut cx.outbox, now.mono),
             service: Service::Synchronizing,
+            earlier_contact: cx.node.contact(),
+            last_packet: now.mono,
             initial_window: window,
             designated: None,
             to_leader: Vec::new(),
@@ -234,6 +240,7 @@ impl Learning {
             leader_check::check_offer(offer, cx, now.mono).map_err(RoleEnd::Refused)?;
         }
         self.uplink.packet_received();
+        self.last_packet = now.mono;
         // The metrics include the time that a relay spends on passing the packet to its observers.
         let relay_work = match packet.kind {
             _ if !self.learner.serves_observers() => None,
@@ -306,11 +313,22 @@ impl Learning {
         if self.service == Service::CatchingUp && cx.node.has_caught_up() {
             progressed = true;
             self.serve(cx, now);
+}
+        if self.is_serving() {
+            cx.node.renew_lease(self.contact(cx));
         }
         // A member that abstains has asked for a snapshot, and its tree may differ until that is installed.
         match cx.node.divergence().filter(|_| !cx.history.abstains()) {
             Some(divergence) => Err(RoleEnd::Diverged(Box::new(divergence.clone()))),
             None => Ok(progressed),
+        }
+    }
+
+    fn contact(&self, cx: &Context) -> Contact {
+        if self.learner.has_native_leader() {
+            self.learner.confirmed().map_or(self.earlier_contact, Contact::confirmed_at)
+        } else {
+            Contact::heard_at(self.last_packet, cx.config.tick)
         }
     }
 

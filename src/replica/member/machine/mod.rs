@@ -23,7 +23,7 @@ use super::second_site::SecondSite;
 use super::status::MemberStatus;
 use super::transfer::TransferRequest;
 use crate::peer::{Notification, Packet, PeerState};
-use crate::replica::{Conn, DiskOp, Node, Observe, Request, Shared, StorageState};
+use crate::replica::{Conn, Contact, DiskOp, Node, Observe, Request, Shared, StorageState};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
 use crate::zab::election::ElectionOutput;
 use crate::zab::sites::{SiteStatus, Sites};
@@ -86,6 +86,7 @@ impl Member {
             membership,
             config,
         };
+        cx.node.renew_lease(Contact::default());
         cx.activate_site();
         cx.update_config_znode();
         let mut electing = Box::new(Electing::new(RoleEnd::Started, inheritance));

@@ -2,6 +2,7 @@
 
 mod hold;
 mod last_copy;
+mod lease;
 mod net;
 mod observers;
 mod reconfig;

@@ -63,6 +63,12 @@ impl Front {
         self.hold.as_ref().and(self.audit.as_ref())
     }
 
+    /// The state of a member of an ensemble, whose output needs a lease. A standalone server saves reading the clock.
+    #[inline]
+    fn leased(&self) -> Option<&Shared> {
+        self.serving.get().filter(|serving| serving.ensemble.is_some()).map(|serving| &*serving.shared)
+    }
+
     /// Answers a four-letter word, and records it as an administrative action if it changes something.
     fn audited_word(&self, conn: &Conn, word: Word, answer: impl FnOnce() -> Answer) -> Answer {
         let changes_state = matches!(word, Word::Crst | Word::Srst | Word::Stmk);
@@ -335,9 +341,10 @@ impl Service for Front {
     }
 
     fn take_outgoing(&self, conn: &Arc<Conn>, into: &mut Vec<u8>) -> Outgoing {
+        let may_send = || self.leased().is_none_or(|shared| shared.may_send(conn, clock::mono()));
         let taken = match &self.hold {
-            None => Some(conn.take_portion(into)),
-            Some(hold) => hold.take_outgoing(conn, into),
+            None => conn.take_portion(into, may_send),
+            Some(hold) => hold.take_outgoing(conn, into, may_send),
         };
         match taken {
             Some(taken) => {
@@ -380,6 +387,9 @@ impl Service for Front {
 
     fn closed(&self, conn: &Arc<Conn>, _why: &CloseReason) {
         self.drop_queue(conn);
+        if let Some(shared) = self.leased() {
+            shared.stop_waiting_for_lease(conn);
+        }
         if let Some(logins) = &self.logins {
             logins.gone(conn);
         }

@@ -4,6 +4,7 @@ mod catch_up;
 mod flow_control;
 mod rounds;
 mod service;
+mod syncs;
 
 use super::*;
 use crate::config::quorum::Ensemble;
@@ -193,6 +194,7 @@ fn show(output: LeaderOutput) -> String {
             format!("config {:x} {}", ensemble.version, if active { "active" } else { "seen" })
         }
         LeaderOutput::HandedOver { to } => format!("handed over to {to}"),
+        LeaderOutput::SyncConfirmed => "sync confirmed".to_owned(),
         LeaderOutput::Kept(why) => format!("kept: {why}"),
         LeaderOutput::StepDown(why) => format!("down: {why}"),
     }

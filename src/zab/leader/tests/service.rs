@@ -8,10 +8,10 @@ use crate::types::SessionId;
 #[test]
 fn syncs_wait_for_what_was_proposed() {
     let mut rig = Rig::serving(&[1, 2, 3]);
-    rig.leader.sync(A, z(5, 0));
+    rig.leader.sync_unconfirmed(SyncOrigin::Learner(A), z(5, 0));
     assert_eq!(rig.out(), ["2< Sync 0x0"]);
     rig.propose(z(5, 1));
-    rig.leader.sync(A, z(5, 1));
+    rig.leader.sync_unconfirmed(SyncOrigin::Learner(A), z(5, 1));
     assert_eq!(rig.out(), [""; 0]);
     rig.say(LeaderInput::Logged(durable(z(5, 1))));
     assert_eq!(rig.ack(A, z(5, 1)), ["2< Commit 0x500000001", "2< Sync 0x0", "commit 0x500000001"]);
@@ -22,8 +22,8 @@ fn a_sync_is_answered_between_the_commits_of_its_neighbours() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     rig.propose(z(5, 1));
     rig.propose(z(5, 2));
-    rig.leader.sync(A, z(5, 0));
-    rig.leader.sync(A, z(5, 1));
+    rig.leader.sync_unconfirmed(SyncOrigin::Learner(A), z(5, 0));
+    rig.leader.sync_unconfirmed(SyncOrigin::Learner(A), z(5, 1));
     assert_eq!(rig.out(), ["2< Sync 0x0"], "the first one was admitted before both proposals");
     rig.say(LeaderInput::Logged(durable(z(5, 2))));
     let expected = ["2< Commit 0x500000001", "2< Sync 0x0", "2< Commit 0x500000002", "commit 0x500000002"];
@@ -33,7 +33,7 @@ fn a_sync_is_answered_between_the_commits_of_its_neighbours() {
 #[test]
 fn a_sync_does_not_overtake_a_transaction_that_was_never_proposed() {
     let mut rig = Rig::serving(&[1, 2, 3]);
-    rig.leader.sync(A, z(5, 1));
+    rig.leader.sync_unconfirmed(SyncOrigin::Learner(A), z(5, 1));
     assert_eq!(rig.out(), [""; 0]);
 }
 

@@ -1,0 +1,105 @@
+//! Which learners have answered, and how recent the pings were that they answered.
+//!
+//! The leader needs both to tell a silent client from a silent learner ([`crate::session::Reports`]). The arrival of an
+//! answer is not enough, because it may have been delayed: it covers only the time until its ping was sent.
+//!
+//! A relay collects the same for its observers and appends it to the sessions in its own answers. Such an entry has the
+//! observer's id in place of a session, and a negative timeout that gives the age of the ping. Only a leader that numbers
+//! its pings is sent these entries.
+
+use crate::peer::{Round, Touch};
+use crate::types::{Instant, ServerId, SessionId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Times the pings of one link, one at a time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct PingTimer {
+    in_flight: Option<(Round, Instant)>,
+    /// The learner has answered a ping that was sent at this time or later.
+    asked: Option<Instant>,
+}
+
+impl PingTimer {
+    pub fn sent(&mut self, round: Round, now: Instant) {
+        self.in_flight.get_or_insert((round, now));
+    }
+
+    /// Returns when the latest answered ping was sent, at the earliest.
+    pub fn answered(&mut self, round: Round) -> Option<Instant> {
+        if let Some((_, sent)) = self.in_flight.take_if(|(timed, _)| *timed <= round) {
+            self.asked = Some(sent);
+        }
+        self.asked
+    }
+}
+
+/// The learners that have answered and are not passed on yet, each with the result of [`PingTimer::answered`].
+#[derive(Clone, Debug, Default)]
+pub(super) struct Responses(BTreeMap<ServerId, Option<Instant>>);
+
+impl Responses {
+    /// Records the acknowledgement of NEWLEADER, which reports no sessions.
+    pub fn record_join(&mut self, learner: ServerId) {
+        self.0.entry(learner).or_default();
+    }
+
+    /// Records a learner's answer, and moves the entries for its observers out of `touches`.
+    pub fn record(&mut self, learner: ServerId, asked: Option<Instant>, touches: &mut Vec<Touch>) {
+        self.0.insert(learner, asked);
+        for entry in touches.extract_if(.., |touch| touch.timeout < 0) {
+            let age = Duration::from_millis(entry.timeout.unsigned_abs().into());
+            self.0.insert(ServerId(entry.session.0), asked.and_then(|asked| asked.checked_sub(age)));
+        }
+    }
+
+    pub fn pop(&mut self) -> Option<(ServerId, Option<Instant>)> {
+        self.0.pop_first()
+    }
+
+    /// Empties the list into entries for a relay's answer that leaves at `now`.
+    pub fn take_entries(&mut self, now: Instant) -> impl Iterator<Item = Touch> + use<> {
+        std::mem::take(&mut self.0).into_iter().map(move |(observer, asked)| {
+            let age = asked.and_then(|asked| i32::try_from(now.since(asked).as_millis() + 1).ok());
+            Touch { session: SessionId(observer.0), timeout: -age.unwrap_or(i32::MAX) }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ms: u64) -> Instant {
+        Instant::from_millis(ms)
+    }
+
+    #[test]
+    fn a_late_answer_counts_from_its_own_ping() {
+        let mut timer = PingTimer::default();
+        timer.sent(Round(1), at(100));
+        timer.sent(Round(2), at(200));
+        assert_eq!(timer.answered(Round::NEWLEADER), None);
+        assert_eq!(timer.answered(Round(1)), Some(at(100)));
+        timer.sent(Round(3), at(5000));
+        assert_eq!(timer.answered(Round(2)), Some(at(100)));
+        assert_eq!(timer.answered(Round(3)), Some(at(5000)));
+    }
+
+    #[test]
+    fn a_relay_passes_on_its_observers_without_comparing_clocks() {
+        let mut relay = Responses::default();
+        relay.record(ServerId(4), Some(at(700)), &mut Vec::new());
+        relay.record_join(ServerId(5));
+        let session = Touch { session: SessionId(4), timeout: 4000 };
+        let mut touches: Vec<Touch> = [session].into_iter().chain(relay.take_entries(at(1000))).collect();
+        assert_eq!(relay.pop(), None);
+
+        let mut leader = Responses::default();
+        leader.record(ServerId(2), Some(at(50_000)), &mut touches);
+        assert_eq!(touches, [session]);
+        let heard: Vec<_> = std::iter::from_fn(|| leader.pop()).collect();
+        let expected = [(2, Some(at(50_000))), (4, Some(at(49_699))), (5, None)];
+        assert_eq!(heard, expected.map(|(id, asked)| (ServerId(id), asked)));
+    }
+}
