@@ -108,7 +108,7 @@ pub(super) struct Origin {
     pub asked: Option<Box<Asked>>,
     /// On a learner: the parts of a multi that the client sent as `create2`. The leader's transaction has them as
     /// `create`, but their results must include the stat.
-    pub create2_parts: Vec<usize>,
+    pub create2_parts: Box<[usize]>,
     /// The request's record and identities, in case it has to be submitted to another leader. `None` for the creation of
     /// a session, and on a standalone server.
     pub request: Option<(Bytes, Identities)>,
@@ -116,7 +116,7 @@ pub(super) struct Origin {
 
 impl Origin {
     pub fn new(conn: Arc<Conn>, xid: i32, op: OpCode) -> Origin {
-        Origin { conn, xid, op, asked: None, create2_parts: Vec::new(), request: None }
+        Origin { conn, xid, op, asked: None, create2_parts: Box::default(), request: None }
     }
 
     #[inline]
@@ -124,7 +124,7 @@ impl Origin {
         let Request { conn, xid, record, identities, .. } = request;
         let asked = Asked::new(shared, &conn, op, xid, &record, &identities);
         let request = shared.is_member().then_some((record, identities));
-        Origin { conn, xid, op, asked, create2_parts: Vec::new(), request }
+        Origin { conn, xid, op, asked, create2_parts: Box::default(), request }
     }
 
     /// The request again, after it is certain that no transaction will come of its first submission. If the request

@@ -152,9 +152,10 @@ impl Pipeline {
     /// Like [`Pipeline::disown`], but the requests move to the queues of their sessions. Only a former leader has any.
     pub fn move_requests_to(&mut self, learner: &mut LearnerState) {
         self.logged = 0;
+        self.confirmed_syncs = 0;
         for entry in std::mem::take(&mut self.entries) {
             match entry {
-                Entry::Read(request) => learner.adopt_read(request),
+                Entry::Read(request) | Entry::Sync(request) => learner.adopt_read(request),
                 Entry::Refused(request, code) => {
                     learner.push(request.conn.session_id(), Waiting::Refused(request, code))
                 }
@@ -165,7 +166,7 @@ impl Pipeline {
                             pending.source = Source::Queued;
                         }
                         Source::Queued => pending.source = Source::Queued,
-                        Source::Confirms(request) => learner.adopt_read(*request),
+
                         Source::Own | Source::Elsewhere | Source::Resumes(..) => {}
                     }
                     self.entries.push_back(Entry::Txn(pending));

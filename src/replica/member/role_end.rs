@@ -75,12 +75,15 @@ impl RoleEnd {
             | RoleEnd::WrongLeader { .. }
             | RoleEnd::JoinFailed { .. }
             | RoleEnd::LinkLost { .. }
+            | RoleEnd::MasterSilent(_)
             | RoleEnd::LeftLeader(_)
             | RoleEnd::SteppedDown(_)
             | RoleEnd::CannotPropose(CannotPropose::EpochExhausted) => true,
             RoleEnd::Started
             | RoleEnd::Stopping
             | RoleEnd::DiskFull
+            | RoleEnd::DiskStalled
+            | RoleEnd::DiskBacklog
             | RoleEnd::StorageFailed
             | RoleEnd::DiskError(_)
             | RoleEnd::Diverged(_)

@@ -16,7 +16,7 @@ use crate::replica::context::Context;
 use crate::replica::request::Source;
 use crate::replica::role::{LearnerLink, Owner};
 use crate::txn::{Txn, kind};
-use crate::types::{Id, LinkId};
+use crate::types::Id;
 use crate::zab::leader::SyncOrigin;
 
 impl Admitter {
@@ -33,7 +33,9 @@ impl Admitter {
         let session = request.session;
         let xid = request.cxid;
         let op = match OpCode::from_number(request.op) {
-            Some(OpCode::Sync) => return leader.queue_sync(SyncOrigin::Learner(from.link), cx.proposer.last()),
+            Some(OpCode::Sync) => {
+                return leader.queue_sync(SyncOrigin::Learner(from.link), cx.proposer.last());
+            }
             Some(OpCode::CreateSession) => return self.forwarded_session(cx, applier, from, &request),
             Some(OpCode::CloseSession) => {
                 return self.close_session(cx, applier, session, xid, Source::Elsewhere, None);

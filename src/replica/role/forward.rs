@@ -66,7 +66,10 @@ impl LearnerState {
             return self.push_sync(session, request);
         }
         let received = request.received;
-        self.push_write(Origin { create2_parts, ..Origin::of_write(shared, op, request) }, received);
+        self.push_write(
+            Origin { create2_parts: create2_parts.into(), ..Origin::of_write(shared, op, request) },
+            received,
+        );
     }
 
     /// Queues a request that this node had taken as the leader, and that needed no transaction of its own.
@@ -83,7 +86,9 @@ impl LearnerState {
     pub fn adopt_write(&mut self, mut origin: Origin, received: Instant) {
         // If the transaction does not reach the local log, it may come back from the next leader in its logged form.
         if let Some((record, _)) = origin.request.as_ref().filter(|_| origin.op == OpCode::Multi) {
-            decodes(origin.op, record, &mut origin.create2_parts);
+            let mut create2_parts = Vec::new();
+            decodes(origin.op, record, &mut create2_parts);
+            origin.create2_parts = create2_parts.into();
         }
         let session = origin.conn.session_id();
         self.push_write(origin, received);

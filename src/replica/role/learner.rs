@@ -15,6 +15,7 @@ use crate::proto::OpCode;
 use crate::replica::conn::Conn;
 use crate::replica::observe::SessionQueue;
 use crate::replica::request::{Origin, Request};
+use crate::session::Session;
 use crate::txn::{TxnHeader, kind};
 use crate::types::{Instant, SessionId, Zxid, mutant};
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -98,15 +99,16 @@ pub struct LearnerState {
     renewals: BTreeMap<SessionId, VecDeque<(Arc<Conn>, u32)>>,
     /// Sessions that were heard from since the last report to the leader, and whose connection has closed.
     disconnected: BTreeMap<SessionId, i32>,
-    /// The time of the last report of active sessions to the leader.
-    reported_ms: u64,
+    /// The time of the last report of active sessions to the leader. `None` after the leader was lost, because that
+    /// report may not have arrived.
+    reported_ms: Option<u64>,
     to_leader: Vec<ToLeader>,
     spare: Vec<VecDeque<Waiting>>,
 }
 
 impl LearnerState {
     pub fn new(now: Instant) -> LearnerState {
-        LearnerState { reported_ms: now.millis(), ..LearnerState::default() }
+        LearnerState { reported_ms: Some(now.millis()), ..LearnerState::default() }
     }
 
     /// Whether the learner is in sync with its leader and accepts clients.
@@ -284,7 +286,7 @@ impl LearnerState {
     pub fn connection_closed(&mut self, conn: &Conn) {
         if let Some(session) = conn.session()
             && !session.is_local()
-            && session.heard_ms() >= self.reported_ms
+            && self.reported_ms.is_none_or(|reported| session.heard_ms() >= reported)
         {
             self.disconnected.insert(session.id, on_the_wire(session.timeout_ms()));
         }
@@ -292,10 +294,13 @@ impl LearnerState {
 
     /// The global sessions that were heard from since the last call, sorted by id.
     pub fn touches<'a>(&mut self, conns: impl Iterator<Item = &'a Arc<Conn>>, now: Instant) -> Vec<Touch> {
-        let since = std::mem::replace(&mut self.reported_ms, now.millis());
+        let reported = self.reported_ms.replace(now.millis());
+        let since = |session: &Session| {
+            reported.unwrap_or_else(|| now.millis().saturating_sub(session.timeout_ms().into()))
+        };
         let mut heard: Vec<Touch> = conns
             .filter_map(|conn| conn.session())
-            .filter(|session| !session.is_local() && session.heard_ms() >= since)
+            .filter(|session| !session.is_local() && session.heard_ms() >= since(session))
             .map(|session| Touch { session: session.id, timeout: on_the_wire(session.timeout_ms()) })
             .collect();
         let disconnected = std::mem::take(&mut self.disconnected).into_iter();
@@ -308,6 +313,7 @@ impl LearnerState {
 
     /// Stops serving, and forgets the syncs and revalidations that the lost leader was to answer. The queues stay.
     pub fn suspend(&mut self) {
+        self.reported_ms = None;
         self.is_serving = false;
         self.syncs.clear();
         self.answered_syncs.clear();

@@ -68,7 +68,10 @@ impl Ensemble {
         let mut words = Vec::new();
         self.members[0].node.take_revalidations(&mut words);
         // A test confirms the syncs of the leader's own clients itself.
-let syncs = syncs.into_iter().filter_map(|(origin, after)| match origin { SyncOrigin::Learner(link) => Some((after, link, Down::Sync)), _ => None, });
+        let syncs = syncs.into_iter().filter_map(|(origin, after)| match origin {
+            SyncOrigin::Learner(link) => Some((after, link, Down::Sync)),
+            _ => None,
+        });
         let words = words.into_iter().map(|(link, word, after)| (after, link, Down::Word(word)));
         for (after, link, answer) in syncs.chain(words) {
             if self.open.contains(&after) {

@@ -36,8 +36,8 @@ pub use syncs::SyncOrigin;
 
 use super::peers::{self, Peer, Peers};
 use super::quorum::Quorums;
-use super::silence::SilenceTimer;
 use super::responses::Responses;
+use super::silence::SilenceTimer;
 use super::types::{Promises, Proposal};
 use super::window::Window;
 use crate::disk::Durable;
@@ -127,7 +127,7 @@ pub struct Leader {
     /// In the order of their admission.
     syncs: VecDeque<PendingSync>,
     responses: Responses,
-/// Answers to revalidations in the same order, each with the transaction whose commit it follows.
+    /// Answers to revalidations in the same order, each with the transaction whose commit it follows.
     revalidations: VecDeque<(Zxid, LinkId, Revalidation)>,
     /// Members whose epoch is known, and who accepted the new one.
     known: BTreeSet<ServerId>,

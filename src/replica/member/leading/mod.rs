@@ -62,8 +62,8 @@ pub(super) struct Leading {
     designated: Option<Appointment>,
     // Buffers for the node's outputs. They are empty between calls, and kept to avoid an allocation per request.
     proposals: Vec<Proposal>,
-syncs: Vec<(SyncOrigin, Zxid)>,
-revalidations: Vec<(LinkId, Revalidation, Zxid)>,
+    syncs: Vec<(SyncOrigin, Zxid)>,
+    revalidations: Vec<(LinkId, Revalidation, Zxid)>,
 }
 
 impl Leading {

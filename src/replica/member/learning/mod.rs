@@ -313,7 +313,7 @@ impl Learning {
         if self.service == Service::CatchingUp && cx.node.has_caught_up() {
             progressed = true;
             self.serve(cx, now);
-}
+        }
         if self.is_serving() {
             cx.node.renew_lease(self.contact(cx));
         }

@@ -31,7 +31,7 @@ impl Member {
     }
 
     fn should_give_way(&self, leading: &Leading, now: Now) -> bool {
-        let is_overdue = if leading.established_epoch().is_some() {
+        let is_overdue = if leading.serving_epoch().is_some() {
             // A quorum of followers keeps committing, so there is time to sit out a slow sync.
             self.disk_watch.has_stalled_for(STALLED_LEADER_PATIENCE) && !mutant::on("frozen-leader-stays")
         } else {

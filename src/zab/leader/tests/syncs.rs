@@ -7,7 +7,7 @@ impl Rig {
     fn confirmed(voters: &[u64]) -> Rig {
         let mut rig = Rig::serving(voters);
         for link in [A, B] {
-            rig.pong(link, 1);
+            rig.echo(link, 1);
         }
         rig
     }
@@ -18,7 +18,7 @@ impl Rig {
     }
 
     /// The answer of a ZooKeeper learner, which echoes the ping's zxid.
-    fn pong(&mut self, link: LinkId, round: i64) -> Vec<String> {
+    fn echo(&mut self, link: LinkId, round: i64) -> Vec<String> {
         self.packet(link, Packet::with(PacketKind::Ping, Zxid(round), Bytes::new()))
     }
 }
@@ -28,8 +28,8 @@ fn a_sync_waits_for_a_round_that_began_after_it() {
     let mut rig = Rig::confirmed(&[1, 2, 3]);
     assert_eq!(rig.pass(500), ["2< Ping 0x2"]);
     assert_eq!(rig.sync(SyncOrigin::Learner(A), z(5, 0)), ["2< Ping 0x3"]);
-    assert_eq!(rig.pong(A, 2), [""; 0], "the follower may have left since it answered this");
-    assert_eq!(rig.pong(A, 3), ["2< Sync 0x0"]);
+    assert_eq!(rig.echo(A, 2), [""; 0], "the follower may have left since it answered this");
+    assert_eq!(rig.echo(A, 3), ["2< Sync 0x0"]);
 }
 
 #[test]
@@ -39,16 +39,16 @@ fn syncs_that_arrive_during_a_round_share_the_next_one() {
     for origin in [SyncOrigin::Learner(A), SyncOrigin::Leader, SyncOrigin::Learner(A)] {
         assert_eq!(rig.sync(origin, z(5, 0)), [""; 0]);
     }
-    assert_eq!(rig.pong(A, 2), ["2< Ping 0x3", "sync confirmed"]);
-    assert_eq!(rig.pong(A, 3), ["2< Sync 0x0", "sync confirmed", "2< Sync 0x0"]);
+    assert_eq!(rig.echo(A, 2), ["2< Ping 0x3", "sync confirmed"]);
+    assert_eq!(rig.echo(A, 3), ["2< Sync 0x0", "sync confirmed", "2< Sync 0x0"]);
 }
 
 #[test]
 fn a_minority_confirms_no_sync() {
     let mut rig = Rig::confirmed(&[1, 2, 3, 4, 5]);
     rig.sync(SyncOrigin::Leader, z(5, 0));
-    assert_eq!(rig.pong(A, 2), [""; 0]);
-    assert_eq!(rig.pong(B, 2), ["sync confirmed"]);
+    assert_eq!(rig.echo(A, 2), [""; 0]);
+    assert_eq!(rig.echo(B, 2), ["sync confirmed"]);
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn a_confirmed_sync_still_waits_for_earlier_writes() {
     rig.propose(z(5, 1));
     rig.say(LeaderInput::Logged(durable(z(5, 1))));
     rig.sync(SyncOrigin::Learner(A), z(5, 1));
-    assert_eq!(rig.pong(A, 2), [""; 0]);
+    assert_eq!(rig.echo(A, 2), [""; 0]);
     assert_eq!(rig.ack(A, z(5, 1)), ["2< Commit 0x500000001", "2< Sync 0x0", "commit 0x500000001"]);
 }
 
@@ -79,5 +79,5 @@ fn during_a_reconfiguration_a_sync_needs_both_quorums() {
     let mut rig = Rig::confirmed(&[1, 2, 3]);
     rig.leader.set_quorums(Quorums::new(quorum(&[1, 2, 3], &[], 0), Some(quorum(&[1, 3, 4], &[], 1))));
     rig.sync(SyncOrigin::Leader, z(5, 0));
-    assert_eq!(rig.pong(A, 2), [""; 0]);
+    assert_eq!(rig.echo(A, 2), [""; 0]);
 }
