@@ -344,7 +344,7 @@ pub const ALL: &[Scenario] = &[
     .shaped(flips_in_long_logs),
     row("a log record's checksum is not compared", "record-sum-ignored", &["I8", "I9", "I14"], 2)
         .shaped(flips_in_long_logs),
-    row("a snapshot's checksum is not compared", "snapshot-sum-ignored", &["I8", "I9", "I14"], 15)
+    row("a snapshot's checksum is not compared", "snapshot-sum-ignored", &["I8", "I9", "I14"], 33)
         .shaped(flips),
     row(
         "a failed sync is forgotten by a restart, and a power cut takes what was promised",
@@ -394,14 +394,14 @@ pub const ALL: &[Scenario] = &[
         .shaped(silence::slow_disks_elect),
     row("the vote is for the greatest number", "vote-by-number", HISTORY, 15),
     row("a proposal is committed without a quorum", "commit-without-quorum", &["I4"], 0),
-    row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 204)
+    row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 137)
         .shaped(is_back_before_it_is_missed),
     row("CORDS (FAST '17): a leader without a quorum leads on", "leads-without-quorum", &["I15"], 1),
     // Sessions, clients, watches.
     row("sessions that are heard of elsewhere expire", "touches-unheard", &["I10"], 0),
     row("ZOOKEEPER-1208: a local session's ephemerals outlive it", "upgrade-untold", &["I10"], 0)
         .shaped(local_sessions),
-    row("a session that has ended writes as if it were a local one", "ended-session-writes", &["I10"], 162)
+    row("a session that has ended writes as if it were a local one", "ended-session-writes", &["I10"], 113)
         .shaped(local_sessions),
     row(
         "sessions that end together hold up their leader until it is deposed",
@@ -435,7 +435,7 @@ pub const ALL: &[Scenario] = &[
         "a member that loses its leader frees all watches before it votes",
         "watches-go-before-election",
         &["I15"],
-        0,
+        12,
     )
     .shaped(large_tables_and_a_lost_leader),
     row("all containers and TTL nodes are scanned in one step", "expiry-scan-at-once", &["I15"], 0)
@@ -460,7 +460,7 @@ pub const ALL: &[Scenario] = &[
     row("all parts of a multi are applied in one step", "multi-applied-at-once", &["I15"], 0)
         .shaped(long_multi),
     row("a multi-read is answered in one step", "long-read-at-once", &["I15"], 0).shaped(large_tables),
-    row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 6).shaped(small_steps),
+    row("a client reads between two steps of a multi", "multi-read-midway", &["I12"], 7).shaped(small_steps),
     row("a lost site comes back and serves its old history", "old-site-wins", &["I3"], 0).shaped(two_sites),
     row("a lone survivor lets its lost site vote again", "survivor-confirms", &["I3"], 0)
         .shaped(lone_survivor),
@@ -492,7 +492,7 @@ pub const ALL: &[Scenario] = &[
         "a write whose transaction was truncated is not submitted again",
         "truncated-write-stays-matched",
         &["I11", "I12", "I15"],
-        0,
+        40,
     )
     .shaped(minority_with_longer_log),
     row(
@@ -508,7 +508,7 @@ pub const ALL: &[Scenario] = &[
         .shaped(cut_off_voters),
     row("a member that is cut off falls silent too late", "lease-too-long", &["I16"], 0)
         .shaped(cut_off_voters),
-    row("an idle session at a silent learner expires too early", "silent-learner-unawaited", &["I16"], 0)
+    row("an idle session at a silent learner expires too early", "silent-learner-unawaited", &["I16"], 2)
         .shaped(cut_off_voters),
     row(
         "the leader does not notice a silent observer behind a relay",
@@ -533,7 +533,7 @@ pub const ALL: &[Scenario] = &[
         &["I11"],
         0,
     ),
-    row("a client is taken by a server that has seen less", "lagging-server-taken", &["I11"], 39),
+    row("a client is taken by a server that has seen less", "lagging-server-taken", &["I11"], 17),
     row("watches that are set again miss what changed", "set-watches-silent", &["I13"], 0),
     row("ZOOKEEPER-3145: watchers are not told", "event-lost", &["I13"], 0),
     row("a one-shot watch fires twice", "one-shot-stays", &["I13"], 0),

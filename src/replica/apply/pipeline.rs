@@ -15,6 +15,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "most entries are transactions, and a box would cost each an allocation"
+)]
 pub enum Entry {
     /// Applied when its zxid is committed.
     Txn(Pending),

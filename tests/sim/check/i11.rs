@@ -77,7 +77,10 @@ impl Check for ClientOrder {
                 Ok(())
             }
             Seen::Connected { client, who, session, last } if *session != 0 && !client.peeking => {
-                self.resumed.insert(*session, (client.last_xid(), self.proposed));
+                // A local session is resumed at the same member, which keeps its requests in order.
+                if view.history.opened(*session) {
+                    self.resumed.insert(*session, (client.last_xid(), self.proposed));
+                }
                 if *last < client.last_zxid {
                     return Err(format!(
                         "{} is at {} and takes client {}, which has seen {}",

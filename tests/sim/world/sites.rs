@@ -192,8 +192,11 @@ impl World {
         self.summary.lost_with_sites += (before.log.len() - kept) as u64;
         self.checks = Checks::new(self.plan.only, self.plan.off.clone());
         self.floor = self.floor.min(history::last(&self.history.log));
-        // A watch may be of a state that is gone.
-        self.clients.iter_mut().for_each(|client| client.watches.clear());
+        // A watch may be of a state that is gone, so the clients begin again on new connections.
+        for number in 0..self.clients.len() {
+            self.leave(number);
+            self.clients[number].watches.clear();
+        }
     }
 
     /// The operator completes a promotion before everything is healed.
