@@ -42,6 +42,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("truncated-write-stays-matched", "a write whose transaction was truncated is not submitted again"),
     ("resubmitted-in-same-epoch", "a write is sent again to a leader that may still have it"),
     ("move-ignored", "a write is submitted again after its client has moved"),
+    ("deaf-leader-stands-again", "a leader that cannot hear its followers is elected again"),
     ("moved-session-writes", "a session writes from where it was before it moved"),
     ("learner-read-overtakes", "a learner answers a read before an earlier write of its session"),
     ("ack-before-sync", "a follower acknowledges a proposal before it is durable (ZOOKEEPER-4646)"),

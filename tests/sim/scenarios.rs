@@ -526,6 +526,8 @@ pub const ALL: &[Scenario] = &[
         0,
     )
     .shaped(confirmed_syncs),
+    row("a leader that cannot hear its followers is elected again", "deaf-leader-stands-again", &["I15"], 0)
+        .shaped(crate::silence::deaf_leader),
     row("ZOOKEEPER-417: a session writes from where it was before", "moved-session-writes", &["I11"], 37),
     row(
         "ZOOKEEPER-1863: a read overtakes a write of its session on a follower",

@@ -6,7 +6,7 @@
 use crate::faults::{Fault, What};
 use crate::heap::{MS, SECOND, Time};
 use crate::last_copy::{run_each, scripted};
-use crate::net::Who;
+use crate::net::{Port, Who};
 use crate::plan::{Expect, Liveness, Plan};
 
 /// When the fault of most runs begins.
@@ -78,6 +78,24 @@ pub fn deaf_follower(plan: &mut Plan) {
     }
     add(plan, AT, 8 * SECOND, What::Cut { directions, port: None });
     plan.expectations = vec![(AT + 2 * SECOND, Expect::Away(0)), (plan.length, Expect::Leaders(1))];
+}
+
+/// The leader's quorum port receives nothing, while its votes and those of the others still arrive.
+pub fn deaf_leader(plan: &mut Plan) {
+    let leader = healthy(plan);
+    let directions = (0..leader).map(|follower| (follower, leader)).collect();
+    add(plan, AT, 8 * SECOND, What::Cut { directions, port: Some(Port::Quorum) });
+    plan.expectations = vec![(AT + 2 * SECOND, Expect::Leaders(2)), (plan.length, Expect::Leaders(2))];
+}
+
+/// A follower of an idle ensemble has been silent for a while when the leader hands over to whichever is best.
+fn silent_successor(plan: &mut Plan) {
+    let leader = healthy(plan);
+    plan.shape.mix.writes = 0;
+    plan.writes = 0;
+    add(plan, AT, 4 * SECOND, isolate(leader - 1, plan.shape.voters));
+    add(plan, AT + 500 * MS, 0, What::Transfer { to: None });
+    plan.expectations = vec![(AT + SECOND, Expect::Leaders(2))];
 }
 
 /// All members stand still together, as on one overloaded host, and resume one shortly after the other.
@@ -176,4 +194,9 @@ fn a_transfer_to_a_frozen_disk_does_not_wait_for_sync_limit() {
 #[test]
 fn disks_that_are_all_slow_cause_no_loop_of_elections() {
     run_each(&[common_stall, slow_disks_elect]);
+}
+
+#[test]
+fn a_member_that_cannot_be_reached_does_not_become_the_next_leader() {
+    run_each(&[deaf_leader, silent_successor]);
 }

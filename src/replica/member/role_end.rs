@@ -58,7 +58,10 @@ pub(super) enum RoleEnd {
     /// The leader lacks transactions that this member knows to be committed.
     #[error(transparent)]
     Refused(Refusal),
-    /// The protocol's leader gave up: it lost its quorum, or handed over.
+    /// The leader did not hear a quorum, when it began or later.
+    #[error("{0}")]
+    NoQuorum(String),
+    /// The protocol's leader gave up for another reason, or handed over.
     #[error("{0}")]
     SteppedDown(String),
     #[error(transparent)]
@@ -77,6 +80,7 @@ impl RoleEnd {
             | RoleEnd::LinkLost { .. }
             | RoleEnd::MasterSilent(_)
             | RoleEnd::LeftLeader(_)
+            | RoleEnd::NoQuorum(_)
             | RoleEnd::SteppedDown(_)
             | RoleEnd::CannotPropose(CannotPropose::EpochExhausted) => true,
             RoleEnd::Started

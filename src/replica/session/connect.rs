@@ -130,7 +130,7 @@ fn resume(
             leader.set_owner(id, Owner::Here);
             if !session.is_local() {
                 disconnect(cx, id, TAKEN_OVER);
-                return admitter.propose_move(cx, applier, id, Source::Resumes(conn, session));
+                return record_move(cx, admitter, applier, id, timeout_ms, Source::Resumes(conn, session));
             }
         }
         take_over(cx, conn, session, applier.committed());
@@ -155,11 +155,30 @@ pub fn revalidate(
     let valid = leader.revalidate(&mut cx.shared.sessions.lock(), from.server, touch, cx.now.mono);
     if valid {
         disconnect(cx, session, "its session continued at another server");
-        admitter.propose_move(cx, applier, session, Source::Elsewhere);
+        record_move(cx, admitter, applier, session, touch.timeout.max(0).unsigned_abs(), Source::Elsewhere);
     }
     if let Some(leader) = cx.role.leader_mut() {
         leader.queue_revalidation(from.link, Revalidation { session, valid }, cx.proposer.last());
     }
+}
+
+/// Proposes what the next leader has to know about a resumed session.
+fn record_move(
+    cx: &mut Context<'_>,
+    admitter: &mut Admitter,
+    applier: &mut Applier,
+    id: SessionId,
+    timeout_ms: u32,
+    source: Source,
+) {
+    // A client trusts its session for as long as the timeout that it was just granted allows. The next leader only has the
+    // timeout in the log, and must not expire the session earlier. Creating a session that exists changes its timeout.
+    let timeout = i32::try_from(timeout_ms).unwrap_or(i32::MAX);
+    let is_longer = cx.shared.store().sessions.get(&id.0).is_some_and(|logged| timeout > *logged);
+    if is_longer {
+        admitter.open_session(cx, applier, id, timeout, Source::Elsewhere);
+    }
+    admitter.propose_move(cx, applier, id, source);
 }
 
 /// On a learner: completes the connect request that waited for this answer of the leader. The answer directly follows

@@ -69,7 +69,7 @@ impl Leader {
         let last = moves.map(|(_, p)| p.heard + self.limit(p)).max();
         match last.filter(|end| self.stage == Stage::Synchronising && *end > now) {
             Some(end) => self.stage_ends = end,
-            None => self.step_down(match self.stage {
+            None => self.give_up_on_quorum(match self.stage {
                 Stage::Gathering => "no quorum of voters connected within initLimit",
                 Stage::Accepting | Stage::Proposing => "no quorum accepted the epoch within initLimit",
                 _ => "no quorum was brought up within initLimit",
@@ -132,7 +132,7 @@ impl Leader {
         let heard = self.peers.iter().filter(|(_, p)| !p.observer && near(p)).map(|(_, p)| p.server);
         let have: BTreeSet<_> = heard.chain([self.config.me]).collect();
         if !self.quorums.holds(&have) && !mutant::on("leads-without-quorum") {
-            self.step_down("no quorum of voters was heard of within syncLimit");
+            self.give_up_on_quorum("no quorum of voters was heard of within syncLimit");
         }
     }
 }

@@ -10,7 +10,7 @@
 //! * The leader neither logs nor counts it: it is the next leader's to commit.
 //! * Once it has left, the leader steps down, whatever comes: its zxid is used up.
 
-use super::peers::Stage as At;
+use super::peers::{Peer, Stage as At};
 use super::{Leader, LeaderOutput, Stage, ToLearner};
 use crate::peer::{Packet, PacketKind};
 use crate::txn::{Record, Txn, TxnHeader, kind};
@@ -54,8 +54,10 @@ impl Leader {
                 && active.weight(p.server) > 0
                 && to.is_none_or(|t| t == p.server)
         });
+        // In an idle ensemble a follower that has fallen silent has acknowledged as much as the others.
+        let answers = |p: &Peer| now.since(p.heard) <= 3 * self.config.ping_interval;
         let Some((to, server)) =
-            able.max_by_key(|(_, p)| (p.acked, p.server)).map(|(link, p)| (link, p.server))
+            able.max_by_key(|(_, p)| (answers(p), p.acked, p.server)).map(|(link, p)| (link, p.server))
         else {
             return Err(match to {
                 Some(to) => format!("{to} is no follower with a vote"),

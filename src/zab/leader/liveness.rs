@@ -32,7 +32,7 @@ impl Leader {
         self.quorum_silence = Some(timer);
         if timer.has_lasted(1) && !mutant::on("silent-quorum-awaited") && !mutant::on("leads-without-quorum")
         {
-            self.step_down("no quorum of voters was heard within peerSilenceMs");
+            self.give_up_on_quorum("no quorum of voters was heard within peerSilenceMs");
         }
     }
 

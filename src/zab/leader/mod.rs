@@ -140,6 +140,7 @@ pub struct Leader {
     stage_ends: Instant,
     next_half_tick: Instant,
     whole_tick: bool,
+    missed_quorum: bool,
     rounds: Rounds,
     /// For how long no quorum has been heard. It starts with the first answer of a follower that is an Oxkeeper.
     quorum_silence: Option<SilenceTimer>,
@@ -191,6 +192,7 @@ impl Leader {
             stage_ends: now + limit,
             next_half_tick: now + half,
             whole_tick: false,
+            missed_quorum: false,
             rounds: Rounds::default(),
             quorum_silence: None,
             stale: false,
@@ -402,6 +404,16 @@ impl Leader {
             self.stage = Stage::Over;
             self.out.push_back(LeaderOutput::StepDown(why.into()));
         }
+    }
+
+    fn give_up_on_quorum(&mut self, why: &str) {
+        self.missed_quorum |= self.stage != Stage::Over;
+        self.step_down(why);
+    }
+
+    /// Whether this leader has stepped down because it did not hear a quorum.
+    pub fn missed_quorum(&self) -> bool {
+        self.missed_quorum
     }
 
     fn peer(&mut self, link: LinkId) -> Option<&mut Peer> {

@@ -216,6 +216,9 @@ impl Electing {
             RoleEnd::Started => Duration::ZERO,
             // The election will most likely name the same leader again.
             RoleEnd::Refused(_) => cx.config.tick,
+            // The others may hear this member although it cannot hear them on its quorum port. It has the longest log, so it
+            // would win again and again. The pause lets them elect one of themselves.
+            RoleEnd::NoQuorum(_) if !mutant::on("deaf-leader-stands-again") => 2 * cx.config.finalize_wait,
             _ => spread,
         };
         if pause.is_zero() {

@@ -380,6 +380,7 @@ impl Leading {
                 }
                 self.release_delayed_inputs(cx, now);
             }
+            LeaderOutput::StepDown(why) if self.leader.missed_quorum() => return Err(RoleEnd::NoQuorum(why)),
             LeaderOutput::StepDown(why) => return Err(RoleEnd::SteppedDown(why)),
         }
         Ok(())

@@ -60,7 +60,9 @@ impl Member {
     pub(super) fn role_gave_up(&mut self, cause: RoleEnd, now: Now) {
         match cause {
             // The transfer that `stop` began is over, successfully or not.
-            RoleEnd::SteppedDown(_) | RoleEnd::Stopping if self.cx.transfer.is_stopping() => {
+            RoleEnd::NoQuorum(_) | RoleEnd::SteppedDown(_) | RoleEnd::Stopping
+                if self.cx.transfer.is_stopping() =>
+            {
                 self.withdraw(cause, now);
             }
             _ => self.end_role(cause, now),

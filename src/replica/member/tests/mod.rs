@@ -13,7 +13,7 @@ use super::*;
 use crate::jute::Reader;
 use crate::proto::{ConnectRequest, ConnectResponse, CreateKind, OpCode, ReplyHeader, Request as Asked};
 use crate::replica::{Accepted, Conn, DiskDone, StorageState, Wake, accept};
-use crate::types::{Acl, ConnId, ServerId, ServerRole, Zxid};
+use crate::types::{Acl, ConnId, ServerId, ServerRole, SessionId, Zxid};
 use net::Cluster;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,14 +42,19 @@ impl Cluster {
     }
 
     fn connect(&mut self, server: i64) -> Client {
+        self.open(server, SessionId::NONE, 20_000)
+    }
+
+    /// Opens a new session, or resumes this one.
+    fn open(&mut self, server: i64, session: SessionId, timeout: i32) -> Client {
         let peer = "127.0.0.1:4000".parse().unwrap();
         let conn = Conn::new(ConnId(self.now.mono.0), peer, false, self.now, Arc::new(NoWake));
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
-            timeout: 20_000,
-            session_id: 0,
-            password: vec![0; 16],
+            timeout,
+            session_id: session.0,
+            password: crate::session::password(session).to_vec(),
             read_only: Some(false),
         };
         let mut frame = Vec::new();
