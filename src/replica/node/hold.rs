@@ -21,6 +21,7 @@
 //! * The requests of a connection are submitted again in their original order, before any that arrived meanwhile.
 //! * A connection is closed if the node cannot be sure what became of one of its requests.
 
+use super::hold_state::{Hold, Stage};
 use super::{Node, Parts};
 use crate::disk::Durable;
 use crate::limits::{HELD_HISTORY_BYTES, HOLD_SHARE_OF_TIMEOUT};
@@ -39,44 +40,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const TOOK_TOO_LONG: &str = "no leader was found in time; the client must try another server";
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
-    /// No leader has confirmed the history yet, so nothing new is applied.
-    Waiting,
-    /// A leader is established, and its history is being applied with notifications and replies.
-    CatchingUp,
-}
-
-/// The state of a node between two roles, while it keeps its clients.
-#[derive(Debug)]
-pub(super) struct Hold {
-    stage: Stage,
-    /// The epoch in which the requests in flight were submitted.
-    epoch: u32,
-    /// The end of the history that is committed as soon as the next leader is established.
-    history_end: Zxid,
-    /// The size of the transactions that have arrived since the hold began.
-    received_bytes: usize,
-    /// When each connection has to be closed, the latest first.
-    deadlines: Vec<(Instant, Arc<Conn>)>,
-    /// Requests that were never submitted, oldest first.
-    arrivals: Vec<Request>,
-}
-
-impl Hold {
-    pub fn keep(&mut self, request: Request) {
-        self.arrivals.push(request);
-    }
-
-    pub fn requests(&self) -> usize {
-        self.arrivals.len()
-    }
-
-    pub fn count_received(&mut self, bytes: usize) {
-        self.received_bytes += bytes;
-    }
-}
 
 /// Beginning a hold.
 impl Node {

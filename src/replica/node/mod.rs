@@ -9,6 +9,7 @@
 
 mod ensemble;
 mod hold;
+mod hold_state;
 mod roles;
 mod scheduler;
 
@@ -37,7 +38,7 @@ use crate::proto::OpCode;
 use crate::session::{IdSource, Silence, Tracker};
 use crate::types::{Now, SessionId, Zxid};
 use crate::zab::Proposal;
-use hold::Hold;
+use hold_state::Hold;
 use std::sync::Arc;
 
 /// A standalone server or a member of an ensemble, as a state machine without I/O.
