@@ -12,6 +12,7 @@
 mod addresses;
 pub mod ensemble;
 mod kerberos;
+mod limits;
 mod ports;
 
 use std::io::{self, Write};
@@ -68,6 +69,7 @@ pub fn run(args: &CheckArgs) -> i32 {
     certificates::check(&mut loaded);
     kerberos::realms(&mut loaded);
     kerberos::members(&mut loaded);
+    limits::check(&mut loaded);
     let against = ensemble::run(&args.against, loaded.settings.as_ref());
     let report = Report { against, ..Report::new(loaded) };
     let out = &mut output::stdout();

@@ -183,8 +183,8 @@ fn every_profile_starts_a_server_on_paper() {
         let text = fs::read_to_string(file).expect("a profile");
         // Where an installation would have them: beside each other.
         let jaas = root().join("conf").display().to_string();
-        let text = text.replace(
-            "java.security.auth.login.config=/etc/zookeeper/conf",
+        let text = text.replace("/etc/zookeeper/conf", "/etc/oxkeeper").replace(
+            "java.security.auth.login.config=/etc/oxkeeper",
             &format!("java.security.auth.login.config={jaas}"),
         );
         let copy = home.write("zoo.cfg", &text);

@@ -54,7 +54,8 @@ fn told(names: &NamePolicy, realm: &str) -> String {
     }
 }
 
-fn accepts_kerberos(settings: &Settings) -> bool {
+/// Whether clients can authenticate with Kerberos.
+pub fn accepts_kerberos(settings: &Settings) -> bool {
     let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&settings.auth.sasl_serverconfig));
     settings.auth.kerberos_keytab.is_some() || section.is_some_and(|section| section.kerberos().is_some())
 }

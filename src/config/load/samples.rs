@@ -52,7 +52,7 @@ fn load_sample(name: &str, more: &[(&str, &str)]) -> Loaded {
         sample!("zoo.cfg.kerberos"),
         sample!("zoo.cfg.tls"),
         sample!("zoo.cfg.mrs"),
-        sample!("jaas.conf.kerberos"),
+        ("/etc/oxkeeper/jaas.conf.kerberos", sample!("jaas.conf.kerberos").1),
         sample!("jaas.conf.mrs"),
     ];
     files.extend_from_slice(more);
@@ -66,7 +66,7 @@ fn the_samples_load_without_a_complaint() {
         assert_eq!(loaded.findings.0, [], "{name}");
         assert!(loaded.settings.is_some(), "{name}");
     }
-    let three = load_sample("zoo.cfg.three-servers", &[("/var/lib/zookeeper/myid", "2")]);
+    let three = load_sample("zoo.cfg.three-servers", &[("/var/lib/oxkeeper/myid", "2")]);
     assert_eq!(three.findings.0, []);
     assert_eq!(three.settings.unwrap().quorum.ensemble.voters(), 3);
 }
@@ -92,6 +92,9 @@ fn the_samples_mean_what_they_say() {
     let kerberos = load_sample("zoo.cfg.kerberos", &[]);
     let auth = &kerberos.settings.as_ref().unwrap().auth;
     assert_eq!(auth.auth_to_local, r"RULE:[2:$1@$0](.*@EXAMPLE\.COM)s/@.*// DEFAULT");
+    let settings = kerberos.settings.as_ref().unwrap();
+    assert_eq!(settings.storage.data_dir, PathBuf::from("/var/lib/oxkeeper"));
+    assert_eq!(settings.quorum.sasl.service_principal, "zookeeper/_HOST");
     let sections = &kerberos.jaas.as_ref().unwrap().sections;
     let names: Vec<_> = sections.iter().map(|s| s.name.as_str()).collect();
     assert_eq!(names, ["Server", "QuorumServer", "QuorumLearner", "Client", "ClientTickets"]);

@@ -12,6 +12,8 @@ use crate::auth::sasl::Refusal;
 use crate::config::Settings;
 use crate::config::jaas::Module;
 use crate::kerberos::errors::KerberosError;
+use crate::kerberos::initiator::ServiceRule;
+use crate::kerberos::{keytab, keytab_of};
 use crate::limits::QUORUM_AUTH_ROUNDS;
 
 /// What keeps this server's login out at members with the same configuration, with its cure.
@@ -38,7 +40,10 @@ pub fn doubt(settings: &Settings) -> Result<Option<String>, KerberosError> {
                 why.reason, why.detail
             )
         })),
-        [false, false] => unknown_principal(settings),
+        [false, false] => {
+            let doubts = [unknown_principal(settings)?, wrong_service_principal(settings)?];
+            Ok(doubts.into_iter().flatten().reduce(|first, second| format!("{first}; also {second}")))
+        }
         _ => Ok(Some(format!(
             "quorum.auth: the section {learner} logs in by another mechanism than the section {server} takes; \
              use the same login module in both"
@@ -87,6 +92,58 @@ fn unknown_principal(settings: &Settings) -> Result<Option<String>, KerberosErro
     }))
 }
 
+/// Warns if the other members would request a ticket for a principal whose key this server does not have.
+fn wrong_service_principal(settings: &Settings) -> Result<Option<String>, KerberosError> {
+    let quorum = &settings.quorum;
+    let pattern = &quorum.sasl.service_principal;
+    let login = section(settings, &quorum.sasl.server_login_context)?.1.kerberos().unwrap_or_default();
+    let own_line = quorum.my_id.and_then(|id| quorum.ensemble.members.get(&id));
+    let (Some(principal), Some(own_line)) = (&login.principal, own_line) else { return Ok(None) };
+    let own = without_realm(principal);
+    // The service names of an Active Directory machine account share its key, and need not be in the keytab.
+    let is_machine_account =
+        own.ends_with('$') && *pattern != Settings::default().quorum.sasl.service_principal;
+    if is_machine_account || !quorum.is_distributed() {
+        return Ok(None);
+    }
+    let mut held =
+        keytab_of(&login).and_then(|path| keytab::read(&path).ok()).unwrap_or_default().principals();
+    held.push(principal.clone());
+    // Only the resolver knows a canonical host name, so in that case the service names alone are compared.
+    let host_is_unknown = quorum.sasl.canonicalize_host_names && pattern.contains("_HOST");
+    let is_held = |requested: &str| {
+        held.iter().map(|name| without_realm(name)).any(|name| {
+            name.eq_ignore_ascii_case(requested)
+                || host_is_unknown && name.split('/').next() == requested.split('/').next()
+        })
+    };
+    for address in &own_line.addresses {
+        let requested =
+            ServiceRule::between_servers(pattern, &address.host, None).principal.unwrap_or_default();
+        if is_held(without_realm(&requested)) {
+            continue;
+        }
+        let remedy = match own.split_once('/') {
+            Some((service, host)) if host.eq_ignore_ascii_case(&address.host) => {
+                format!("write on every server: quorum.auth.kerberos.servicePrincipal={service}/_HOST")
+            }
+            _ => format!(
+                "use the hosts of the principals in the server.N lines, with _HOST in \
+                 quorum.auth.kerberos.servicePrincipal; if all servers share this principal, set that key to {own}"
+            ),
+        };
+        return Ok(Some(format!(
+            "quorum.auth: the other members request a ticket for {requested}, but this server has the key of \
+             {principal}, so they cannot connect to it; {remedy}"
+        )));
+    }
+    Ok(None)
+}
+
+fn without_realm(principal: &str) -> &str {
+    principal.split_once('@').map_or(principal, |(name, _)| name)
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::config::tests::settings;
@@ -108,6 +165,29 @@ mod tests {
             let told = of(user, password).unwrap();
             assert!(told.contains("QuorumLearner") && told.contains("user_ entry"), "{told}");
         }
+    }
+
+    #[test]
+    fn a_service_principal_without_a_key_is_a_doubt() {
+        let of = |principal: &str, pattern: Option<&str>| {
+            let module = "com.sun.security.auth.module.Krb5LoginModule required";
+            let mut settings = settings(&format!("QuorumServer {{ {module} principal=\"{principal}\"; }};"));
+            let quorum = &mut settings.quorum;
+            quorum.my_id = Some(1);
+            quorum.ensemble.members.insert(2, crate::config::quorum::parse_member("zk2:2888:3888").unwrap());
+            if let Some(pattern) = pattern {
+                quorum.sasl.service_principal = pattern.to_owned();
+            }
+            wrong_service_principal(&settings).unwrap()
+        };
+        let missing = of("zookeeper/zk1@R", None).unwrap();
+        assert!(missing.contains("zkquorum/localhost"), "{missing}");
+        assert!(missing.ends_with("quorum.auth.kerberos.servicePrincipal=zookeeper/_HOST"), "{missing}");
+        let other_host = of("zookeeper/hadoop.r@R", Some("zookeeper/_HOST")).unwrap();
+        assert!(other_host.ends_with("set that key to zookeeper/hadoop.r"), "{other_host}");
+        assert_eq!(of("zookeeper/zk1@R", Some("zookeeper/_HOST@R")), None);
+        assert_eq!(of("zookeeper/hadoop.r@R", Some("zookeeper/hadoop.r")), None);
+        assert_eq!(of("ZK1$@R", Some("zookeeper/_HOST")), None);
     }
 
     #[test]

@@ -1,0 +1,173 @@
+//! Warnings of `oxkeeper check` about `limit.<name>.who` rules that no client can match.
+//!
+//! `security.auth_to_local` can map any principal to any short name, so a rule is reported only if the form of its id
+//! excludes every principal.
+
+use crate::auth::names::NamePolicy;
+use crate::config::fair_share::Subject;
+use crate::config::settings::ClientAuth;
+use crate::config::{Loaded, Place, Settings};
+use crate::kerberos::krb5_conf::Krb5Conf;
+
+use super::kerberos::accepts_kerberos;
+
+/// Why a rule matches nobody, and the remedy.
+#[derive(Debug, PartialEq, Eq)]
+struct Mismatch {
+    reason: String,
+    remedy: String,
+}
+
+impl Mismatch {
+    fn new(reason: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Mismatch { reason: reason.into(), remedy: remedy.into() }
+    }
+}
+
+/// Adds a warning for each rule that limits nobody.
+pub fn check(loaded: &mut Loaded) {
+    let Some(settings) = &loaded.settings else { return };
+    let conf = Krb5Conf::of_process();
+    // Rules that cannot be parsed are an error already.
+    let Ok(names) = NamePolicy::new(&settings.auth, conf.default_realm()) else { return };
+    for limit in &settings.fair_share {
+        let found = match &limit.subject {
+            Subject::Who(who) => unavailable_scheme(settings, who.scheme())
+                .or_else(|| impossible_id(settings, &names, who.scheme(), who.id().reveal())),
+            Subject::Each(scheme) => unavailable_scheme(settings, scheme),
+            Subject::Path(_) => None,
+        };
+        let Some(Mismatch { reason, remedy }) = found else { continue };
+        let key = format!("limit.{}.who", limit.name);
+        let place = match loaded.keys.iter().rfind(|report| report.key.ends_with(&key)) {
+            Some(report) => Place { source: report.source.clone(), line: report.line },
+            None => Place::whole("limits"),
+        };
+        loaded.findings.warn(&place, &key, format!("this limit applies to nobody: {reason}"), remedy);
+    }
+}
+
+fn unavailable_scheme(settings: &Settings, scheme: &str) -> Option<Mismatch> {
+    let has_tls = settings.client.secure_client_port.is_some() || settings.client.port_unification;
+    match scheme {
+        "sasl" if !accepts_kerberos(settings) && password_users(settings).is_empty() => Some(Mismatch::new(
+            "this server accepts no SASL authentication",
+            "set kerberos.keytab or a JAAS file, or limit addresses with ip:",
+        )),
+        "x509" if !has_tls || settings.tls.client.client_auth == ClientAuth::None => Some(Mismatch::new(
+            "clients are not asked for certificates",
+            "use a TLS port with ssl.clientAuth=need or want, or limit another scheme",
+        )),
+        "digest" if !settings.auth.digest_enabled => {
+            Some(Mismatch::new("the scheme digest is disabled", "limit another scheme"))
+        }
+        _ => None,
+    }
+}
+
+fn impossible_id(settings: &Settings, names: &NamePolicy, scheme: &str, id: &str) -> Option<Mismatch> {
+    match scheme {
+        "digest" if !id.contains(':') => {
+            Some(Mismatch::new("a digest id includes its hash", "write digest:user:hash, as in an ACL"))
+        }
+        "sasl" => impossible_sasl_id(settings, names, id),
+        _ => None,
+    }
+}
+
+fn impossible_sasl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Option<Mismatch> {
+    let auth = &settings.auth;
+    let is_password_user = |user: &&str| names.id_of_user(user).is_ok_and(|theirs| theirs == id);
+    if auth.let_any_sasl_user_do_x.as_deref() == Some(id)
+        || password_users(settings).iter().any(is_password_user)
+    {
+        return None;
+    }
+    let realm = id.rsplit_once('@').map(|(_, realm)| realm);
+    if auth.compare_short_name && (realm.is_none() || realm == names.default_realm()) {
+        return None;
+    }
+    if !accepts_kerberos(settings) {
+        return Some(Mismatch::new("the JAAS file has no such user", "name one of its users"));
+    }
+    let principal = match realm {
+        Some(_) => id.to_owned(),
+        None => format!("{id}@{}", names.mapped_realms().first().map_or("REALM", String::as_str)),
+    };
+    let actual = match names.id_of(&principal) {
+        Ok(actual) => actual,
+        Err(refusal) => {
+            let reason = format!("{principal} cannot authenticate: {}", refusal.detail);
+            return Some(Mismatch::new(reason, "name a principal that can"));
+        }
+    };
+    let realm_differs = realm.is_some() == auth.kerberos_remove_realm_from_principal;
+    let host_differs = id.contains('/') && auth.kerberos_remove_host_from_principal;
+    (actual != id && (realm_differs || host_differs)).then(|| {
+        Mismatch::new(
+            format!("the principal {principal} has the id {actual}"),
+            format!("write sasl:{actual}; `oxkeeper doctor map PRINCIPAL` prints the id of any principal"),
+        )
+    })
+}
+
+/// The users that can authenticate with DIGEST-MD5.
+fn password_users(settings: &Settings) -> Vec<&str> {
+    let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&settings.auth.sasl_serverconfig));
+    let modules = section.into_iter().flat_map(|section| &section.modules);
+    modules.flat_map(|module| module.digest_users()).map(|(user, _)| user).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::config::jaas::parse_jaas;
+
+    fn kerberos() -> Settings {
+        let mut settings = Settings::default();
+        settings.auth.kerberos_keytab = Some("zookeeper.keytab".into());
+        settings
+    }
+
+    fn remedy(settings: &Settings, id: &str) -> Option<String> {
+        let names = NamePolicy::new(&settings.auth, Some("OWN")).unwrap();
+        let mismatch = impossible_id(settings, &names, "sasl", id)?;
+        mismatch.remedy.split(';').next().map(str::to_owned)
+    }
+
+    #[test]
+    fn an_id_must_have_the_form_that_principals_are_mapped_to() {
+        let mut settings = kerberos();
+        assert_eq!(remedy(&settings, "batch").unwrap(), "write sasl:batch@OWN");
+        assert_eq!(remedy(&settings, "batch/host@OWN"), None);
+        settings.auth.kerberos_remove_host_from_principal = true;
+        assert_eq!(remedy(&settings, "batch/host@OWN").unwrap(), "write sasl:batch@OWN");
+        settings.auth.kerberos_remove_realm_from_principal = true;
+        assert_eq!(remedy(&settings, "batch@OWN").unwrap(), "write sasl:batch");
+        assert_eq!(remedy(&settings, "batch"), None);
+        assert_eq!(remedy(&settings, "batch/host@FAR"), None);
+        settings.auth.kerberos_allowed_realms = vec!["OWN".to_owned()];
+        assert_eq!(remedy(&settings, "batch@FAR").unwrap(), "name a principal that can");
+    }
+
+    #[test]
+    fn short_names_match_password_users_and_with_compare_short_name() {
+        let mut settings = kerberos();
+        let jaas = "Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_job=\"p\"; };";
+        settings.jaas = Some(Arc::new(parse_jaas(jaas, &|_| None).unwrap()));
+        assert_eq!(remedy(&settings, "job"), None);
+        assert!(remedy(&settings, "batch").is_some());
+        settings.auth.compare_short_name = true;
+        assert_eq!(remedy(&settings, "batch"), None);
+    }
+
+    #[test]
+    fn a_scheme_that_no_client_can_use_matches_nobody() {
+        let plain = Settings::default();
+        assert!(unavailable_scheme(&plain, "sasl").is_some() && unavailable_scheme(&plain, "x509").is_some());
+        assert_eq!(unavailable_scheme(&plain, "ip"), None);
+        assert_eq!(unavailable_scheme(&kerberos(), "sasl"), None);
+    }
+}
