@@ -72,7 +72,7 @@ hadoop:     ## Hadoop, HBase, Kafka and kazoo's suite at secure ensembles of thr
 
 process:    ## real servers with Kerberos and TLS: 50 leader kills, 20 partitions, 8 rolling restarts, 100 promotions
 	@packaging/setup.sh all
-	OXKEEPER_PROCESS=full $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: admin::usage $(ARGS)
+	OXKEEPER_PROCESS=full $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble:: tutorial:: admin::usage $(ARGS)
 
 mixed:      ## ensembles of Java's servers and ours, 3.4 to 3.9, all cells; fails where one cannot run
 	@packaging/setup.sh all

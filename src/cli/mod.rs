@@ -41,6 +41,7 @@ mod released;
 pub mod rescue;
 pub mod restore;
 pub mod serve;
+pub mod setup;
 pub mod shell;
 pub mod status;
 pub mod transfer;
@@ -94,6 +95,7 @@ enum Command {
     Rescue(rescue::RescueArgs),
     Restore(Box<restore::RestoreArgs>),
     Serve(serve::ServeArgs),
+    Setup(setup::SetupArgs),
     /// zkCli.sh's commands, flags and texts: one-shot with a command, interactive without
     Shell(Raw),
     /// Is the server of a configuration serving? Prints what zkServer.sh status prints
@@ -123,6 +125,7 @@ impl Command {
             Command::Rescue(args) => rescue::run(args),
             Command::Restore(args) => restore::run(args),
             Command::Serve(args) => serve::run(args),
+            Command::Setup(args) => setup::run(args),
             Command::Shell(raw) => shell::run(&raw.words),
             Command::Status(raw) => status::run(&raw.words),
             Command::Transfer(args) => transfer::run(args),

@@ -32,4 +32,5 @@ mod rescue;
 mod shell;
 #[path = "../support/mod.rs"]
 mod support;
+mod tutorial;
 mod wire;

@@ -1,0 +1,145 @@
+//! Keys, signing requests and certificates for the members, and the authority that signs them.
+//!
+//! All keys are ECDSA keys on P-256, which every TLS client of ZooKeeper supports. A member is a TLS server for clients,
+//! and both server and client for other members, so its certificate allows both uses.
+
+use openssl::asn1::Asn1Time;
+use openssl::bn::{BigNum, MsbOption};
+use openssl::ec::{EcGroup, EcKey};
+use openssl::error::ErrorStack;
+use openssl::hash::MessageDigest;
+use openssl::nid::Nid;
+use openssl::pkey::{PKey, Private};
+use openssl::stack::Stack;
+use openssl::x509::extension::{
+    AuthorityKeyIdentifier, BasicConstraints, ExtendedKeyUsage, KeyUsage, SubjectAlternativeName,
+    SubjectKeyIdentifier,
+};
+use openssl::x509::{X509, X509Builder, X509Extension, X509Name, X509NameRef, X509Req, X509v3Context};
+
+use super::names::{Host, Realm};
+use crate::os::clock;
+
+const AUTHORITY_DAYS: u16 = 7300;
+const SECONDS_PER_DAY: i64 = 24 * 60 * 60;
+/// Certificates are valid from this many seconds ago, because the hosts' clocks may be behind ours.
+const BACKDATING: i64 = 60 * 60;
+/// X.509's bound on a common name.
+const LONGEST_COMMON_NAME: usize = 64;
+/// The X.509 field counts from zero.
+const VERSION_3: i32 = 2;
+
+pub struct Authority {
+    key: PKey<Private>,
+    certificate: X509,
+}
+
+impl Authority {
+    pub fn generate(realm: &Realm) -> Result<Self, ErrorStack> {
+        let key = generate_key()?;
+        let name = subject(&format!("Oxkeeper CA of {realm}"))?;
+        let mut builder = begin_certificate(&name, &name, &key, AUTHORITY_DAYS)?;
+        builder.append_extension(BasicConstraints::new().critical().ca().pathlen(0).build()?)?;
+        builder.append_extension(KeyUsage::new().critical().key_cert_sign().crl_sign().build()?)?;
+        builder.sign(&key, MessageDigest::sha256())?;
+        Ok(Authority { key, certificate: builder.build() })
+    }
+
+    /// Returns `None` if the key does not belong to the certificate.
+    pub fn from_pem(key: &[u8], certificate: &[u8]) -> Result<Option<Self>, ErrorStack> {
+        let key = PKey::private_key_from_pem(key)?;
+        let certificate = X509::from_pem(certificate)?;
+        Ok(certificate.public_key()?.public_eq(&key).then_some(Authority { key, certificate }))
+    }
+
+    pub fn key_pem(&self) -> Result<Vec<u8>, ErrorStack> {
+        self.key.private_key_to_pem_pkcs8()
+    }
+
+    pub fn certificate_pem(&self) -> Result<Vec<u8>, ErrorStack> {
+        self.certificate.to_pem()
+    }
+
+    /// A member's certificate in PEM.
+    pub fn issue(&self, host: &Host, key: &PKey<Private>, days: u16) -> Result<Vec<u8>, ErrorStack> {
+        let name = subject(host.as_str())?;
+        let mut builder = begin_certificate(&name, self.certificate.subject_name(), key, days)?;
+        let context = builder.x509v3_context(Some(&self.certificate), None);
+        let mut extensions = member_extensions(host, &context)?;
+        extensions.push(AuthorityKeyIdentifier::new().keyid(false).build(&context)?);
+        for extension in extensions {
+            builder.append_extension(extension)?;
+        }
+        builder.sign(&self.key, MessageDigest::sha256())?;
+        builder.build().to_pem()
+    }
+}
+
+pub fn generate_key() -> Result<PKey<Private>, ErrorStack> {
+    let curve = EcGroup::from_curve_name(Nid::X9_62_PRIME256V1)?;
+    PKey::from_ec_key(EcKey::generate(&curve)?)
+}
+
+/// A member's signing request in PEM.
+pub fn signing_request(host: &Host, key: &PKey<Private>) -> Result<Vec<u8>, ErrorStack> {
+    let mut builder = X509Req::builder()?;
+    let name = subject(host.as_str())?;
+    builder.set_subject_name(&name)?;
+    builder.set_pubkey(key)?;
+    let mut extensions = Stack::new()?;
+    for extension in member_extensions(host, &builder.x509v3_context(None))? {
+        extensions.push(extension)?;
+    }
+    builder.add_extensions(&extensions)?;
+    builder.sign(key, MessageDigest::sha256())?;
+    builder.build().to_pem()
+}
+
+fn member_extensions(host: &Host, context: &X509v3Context<'_>) -> Result<Vec<X509Extension>, ErrorStack> {
+    let mut names = SubjectAlternativeName::new();
+    if host.is_address() {
+        names.ip(host.as_str());
+    } else {
+        names.dns(host.as_str());
+    }
+    Ok(vec![
+        BasicConstraints::new().critical().build()?,
+        KeyUsage::new().critical().digital_signature().build()?,
+        ExtendedKeyUsage::new().server_auth().client_auth().build()?,
+        names.build(context)?,
+    ])
+}
+
+/// A long name is cut short, which is harmless because peers check the alternative name.
+fn subject(common_name: &str) -> Result<X509Name, ErrorStack> {
+    let shortened: String = common_name.chars().take(LONGEST_COMMON_NAME).collect();
+    let mut name = X509Name::builder()?;
+    name.append_entry_by_nid(Nid::COMMONNAME, &shortened)?;
+    Ok(name.build())
+}
+
+fn begin_certificate(
+    subject: &X509NameRef,
+    issuer: &X509NameRef,
+    key: &PKey<Private>,
+    days: u16,
+) -> Result<X509Builder, ErrorStack> {
+    let mut serial = BigNum::new()?;
+    serial.rand(127, MsbOption::ONE, false)?;
+    let serial = serial.to_asn1_integer()?;
+    let now = clock::wall_ms() / 1000;
+    let not_before = Asn1Time::from_unix(now - BACKDATING)?;
+    let not_after = Asn1Time::from_unix(now + i64::from(days) * SECONDS_PER_DAY)?;
+
+    let mut builder = X509::builder()?;
+    builder.set_version(VERSION_3)?;
+    builder.set_serial_number(&serial)?;
+    builder.set_subject_name(subject)?;
+    builder.set_issuer_name(issuer)?;
+    builder.set_pubkey(key)?;
+    builder.set_not_before(&not_before)?;
+    builder.set_not_after(&not_after)?;
+    let key_id = SubjectKeyIdentifier::new().build(&builder.x509v3_context(None, None))?;
+    builder.append_extension(key_id)?;
+    Ok(builder)
+}

@@ -1,0 +1,103 @@
+//! Settings for the ZooKeeper clients inside ZKFC, YARN, HBase and Kafka.
+//!
+//! TLS is switched on by the ZooKeeper client's own system properties, which work in every version of these programs.
+//! Hadoop's `hadoop.zk.ssl.*` keys exist only from 3.4 on, and demand a client certificate.
+
+use std::path::Path;
+
+use super::directory::{CLIENTS, File};
+use super::plan::{Member, Plan, Preset};
+use super::template::fill;
+
+/// Where the tutorial puts the `clients` directory on the clients' hosts.
+const INSTALLED: &str = "/etc/oxkeeper-clients";
+
+struct Component {
+    folder: &'static str,
+    /// The first component of its principal.
+    user: &'static str,
+    /// The environment variable with the flags of its JVM.
+    variable: &'static str,
+    settings_file: &'static str,
+    settings: &'static str,
+}
+
+const COMPONENTS: [Component; 4] = [
+    Component {
+        folder: "zkfc",
+        user: "hdfs",
+        variable: "HDFS_ZKFC_OPTS",
+        settings_file: "core-site.xml",
+        settings: include_str!("templates/core-site.xml"),
+    },
+    Component {
+        folder: "yarn",
+        user: "yarn",
+        variable: "YARN_RESOURCEMANAGER_OPTS",
+        settings_file: "yarn-site.xml",
+        settings: include_str!("templates/yarn-site.xml"),
+    },
+    Component {
+        folder: "hbase",
+        user: "hbase",
+        variable: "HBASE_OPTS",
+        settings_file: "hbase-site.xml",
+        settings: include_str!("templates/hbase-site.xml"),
+    },
+    Component {
+        folder: "kafka",
+        user: "kafka",
+        variable: "KAFKA_OPTS",
+        settings_file: "server.properties",
+        settings: include_str!("templates/server.properties"),
+    },
+];
+
+/// The system properties with which a client reaches the ensemble.
+pub fn connection_flags(plan: &Plan, trust_store: &str) -> Vec<String> {
+    match plan.preset {
+        Preset::Standard => vec![
+            "-Dzookeeper.client.secure=true".to_owned(),
+            format!("-Dzookeeper.ssl.trustStore.location={trust_store}"),
+            "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty".to_owned(),
+            // The principals have the names of the connect string, whatever the reverse DNS says.
+            "-Dzookeeper.sasl.client.canonicalize.hostname=false".to_owned(),
+        ],
+        Preset::Mrs => vec![format!("-Dzookeeper.server.principal={}", plan.mrs_service())],
+    }
+}
+
+pub fn files(plan: &Plan, members: &[Member]) -> Vec<File> {
+    let realm = plan.realm.to_string();
+    let connect_string = plan.connect_string(members);
+    let flags = connection_flags(plan, &format!("{INSTALLED}/ca.pem")).join(" \\\n    ");
+    let (client_host, kafka_tls) = match plan.preset {
+        Preset::Standard => ("$(hostname -f | tr '[:upper:]' '[:lower:]')".to_owned(), "true"),
+        Preset::Mrs => (plan.mrs_pseudo_host(), "false"),
+    };
+    let mut files = Vec::new();
+    for component in &COMPONENTS {
+        let inherited = format!("${{{}:-}}", component.variable);
+        let values = [
+            ("installed", INSTALLED),
+            ("folder", component.folder),
+            ("user", component.user),
+            ("variable", component.variable),
+            ("inherited", &*inherited),
+            ("realm", &*realm),
+            ("connect_string", &*connect_string),
+            ("flags", &*flags),
+            ("client_host", &*client_host),
+            ("tls", kafka_tls),
+        ];
+        let folder = Path::new(CLIENTS).join(component.folder);
+        for (name, template) in [
+            (component.settings_file, component.settings),
+            ("env.sh", include_str!("templates/client-env.sh")),
+            ("jaas.conf", include_str!("templates/client-jaas.conf")),
+        ] {
+            files.push(File::public(folder.join(name), fill(template, &values)));
+        }
+    }
+    files
+}

@@ -1,0 +1,123 @@
+//! The choices that hold for all hosts of an ensemble, and the names that follow from them.
+
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+
+use super::error::SetupError;
+use super::names::{Host, Realm, User};
+
+/// TTL znodes need member numbers of at most 254.
+const HIGHEST_ID: u8 = 254;
+const DEFAULT_ADMIN: &str = "zkadmin";
+
+pub const TLS_PORT: u16 = 2281;
+/// The plain client port in FusionInsight's numbering.
+pub const MRS_PORT: u16 = 24002;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Preset {
+    /// The packaged unit, a principal for each host, and TLS on every port
+    Standard,
+    /// FusionInsight MRS: its account, paths, client port and shared principal
+    Mrs,
+}
+
+/// The certificate authority that signs the hosts' certificates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Issuer {
+    /// One that the first run created.
+    Generated,
+    /// The site's own, which gets signing requests.
+    Site,
+}
+
+/// The content of `setup.json`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Plan {
+    pub realm: Realm,
+    pub preset: Preset,
+    pub issuer: Issuer,
+    pub reconfig: bool,
+    pub admin: Option<User>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Member {
+    pub id: u8,
+    pub host: Host,
+}
+
+impl Member {
+    pub fn server_line(&self) -> String {
+        format!("server.{}={}:2888:3888", self.id, self.host)
+    }
+}
+
+impl Plan {
+    /// Checks that `host` can join `members` under this plan, and gives it the next number.
+    pub fn admit(&self, host: &Host, members: &[Member]) -> Result<Member, SetupError> {
+        match self.preset {
+            Preset::Standard if host.is_address() => return Err(SetupError::Address(host.clone())),
+            Preset::Mrs if self.admin.is_some() => return Err(SetupError::AdminWithMrs),
+            Preset::Standard | Preset::Mrs => {}
+        }
+        if members.iter().any(|member| member.host == *host) {
+            return Err(SetupError::Duplicate(host.clone()));
+        }
+        let highest = members.iter().map(|member| member.id).max().unwrap_or(0);
+        if highest >= HIGHEST_ID {
+            return Err(SetupError::TooManyMembers(HIGHEST_ID));
+        }
+        Ok(Member { id: highest + 1, host: host.clone() })
+    }
+
+    /// The `server.N` lines. With `reconfig`, a `joiner` starts as an observer and is promoted once it has the data.
+    pub fn server_lines(&self, members: &[Member], joiner: Option<&Member>) -> String {
+        let line = |member: &Member| {
+            let role = if self.reconfig && Some(member) == joiner { ":observer" } else { "" };
+            member.server_line() + role
+        };
+        members.iter().map(line).collect::<Vec<_>>().join("\n")
+    }
+
+    pub fn client_port(&self) -> u16 {
+        match self.preset {
+            Preset::Standard => TLS_PORT,
+            Preset::Mrs => MRS_PORT,
+        }
+    }
+
+    pub fn connect_string(&self, members: &[Member]) -> String {
+        let address = |member: &Member| format!("{}:{}", member.host, self.client_port());
+        members.iter().map(address).collect::<Vec<_>>().join(",")
+    }
+
+    /// The name that MRS uses in place of a host in the principals of services.
+    pub fn mrs_pseudo_host(&self) -> String {
+        format!("hadoop.{}", self.realm).to_ascii_lowercase()
+    }
+
+    /// The principal, without its realm, that all servers of an MRS cluster share.
+    pub fn mrs_service(&self) -> String {
+        format!("zookeeper/{}", self.mrs_pseudo_host())
+    }
+
+    pub fn server_principal(&self, host: &Host) -> String {
+        match self.preset {
+            Preset::Standard => format!("zookeeper/{host}@{}", self.realm),
+            Preset::Mrs => format!("{}@{}", self.mrs_service(), self.realm),
+        }
+    }
+
+    pub fn admin_principal(&self) -> String {
+        let name = match (self.preset, &self.admin) {
+            (Preset::Mrs, _) => self.mrs_service(),
+            (Preset::Standard, Some(admin)) => admin.to_string(),
+            (Preset::Standard, None) => DEFAULT_ADMIN.to_owned(),
+        };
+        format!("{name}@{}", self.realm)
+    }
+}

@@ -1,0 +1,27 @@
+//! The commands that the manual prints.
+
+const PAGES: [&str; 2] =
+    [include_str!("../../../docs/tutorial.md"), include_str!("../../../docs/members.md")];
+
+/// The commands of the indented block after the comment `<!-- step: NAME -->`, one for each line.
+pub fn step(name: &str) -> Vec<&'static str> {
+    let marker = format!("<!-- step: {name} -->\n\n");
+    let (_, rest) = PAGES.iter().find_map(|page| page.split_once(&marker)).expect("the manual has the step");
+    let commands: Vec<_> = rest.lines().map_while(|line| line.strip_prefix("    ")).collect();
+    assert!(!commands.is_empty(), "the step {name} has no commands");
+    commands
+}
+
+#[test]
+fn every_command_in_the_pages_belongs_to_a_step_that_a_test_names() {
+    let tests = [include_str!("mod.rs"), include_str!("operations.rs")].concat();
+    for page in PAGES {
+        let names = page.lines().filter_map(|line| line.strip_prefix("<!-- step: ")?.strip_suffix(" -->"));
+        let mut commands = 0;
+        for name in names {
+            assert!(tests.contains(&format!("\"{name}\"")), "no test runs the step {name}");
+            commands += step(name).len();
+        }
+        assert_eq!(commands, page.lines().filter(|line| line.starts_with("    ")).count());
+    }
+}

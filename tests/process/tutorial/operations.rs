@@ -1,0 +1,160 @@
+//! Operates the tutorial's ensemble by the manual, under a client that must keep its session and all its writes.
+
+use super::site::{ADMIN, NAMENODE, Site, full_name};
+use super::{THREE, install, manual, wait_for_mode};
+use crate::harness::size::is_full;
+use crate::need;
+use crate::support::actor::Actor;
+
+const FIVE: [&str; 5] = ["zk1", "zk2", "zk3", "zk4", "zk5"];
+
+#[derive(Clone, Copy, Debug)]
+enum Method {
+    Restart,
+    Reconfig,
+}
+
+struct Operator {
+    writer: Actor,
+    site: Site,
+    method: Method,
+}
+
+impl Operator {
+    fn start(mut site: Site, method: Method) -> Operator {
+        let option = match method {
+            Method::Restart => "",
+            Method::Reconfig => " --reconfig",
+        };
+        site.run(ADMIN, &(manual::step("generate").join("\n") + option));
+        install(&mut site);
+        let writer = Actor::start("writer", site.shell(NAMENODE, "hdfs writer"), &site.folder(NAMENODE));
+        Operator { writer, site, method }
+    }
+
+    /// Waits until `members` serve as voters, then has the client write some more and check everything it wrote.
+    fn verify(&mut self, members: &[&str], task: &str) {
+        let config = self.site.wait_for(ADMIN, "sh ensemble/shell.sh config", "version=");
+        wait_for_mode(&self.site, members, "");
+        let writes = self.writer.ask("verify", "verified");
+        if matches!(self.method, Method::Reconfig) {
+            assert_eq!(config.matches(":participant").count(), members.len(), "{config}");
+        }
+        println!("{:?}: after {task}, all {writes} writes and the session are there", self.method);
+    }
+
+    fn select(&mut self, id: usize) -> &'static str {
+        self.site.set("ID", id);
+        self.site.set("HOST", full_name(FIVE[id - 1]));
+        FIVE[id - 1]
+    }
+
+    fn rolling_restart(&mut self) {
+        let mut members: Vec<_> = wait_for_mode(&self.site, &THREE, "").into_iter().zip(THREE).collect();
+        members.sort_by_key(|(status, _)| status.contains("Mode: leader"));
+        for (_, member) in members {
+            self.site.step(&[member], "restart");
+            self.verify(&THREE, &format!("the restart of {member}"));
+        }
+    }
+
+    fn add(&mut self, id: usize) {
+        let new = self.select(id);
+        let site = &mut self.site;
+        site.step(&[ADMIN], "prepare");
+        site.step(&[ADMIN], "copy");
+        site.step(&[new], "install");
+        match self.method {
+            Method::Restart => {
+                site.step(&FIVE[..id - 1], "add-line");
+                site.step(&FIVE[..id - 1], "stop");
+                site.step(&FIVE[..id], "start");
+            }
+            Method::Reconfig => {
+                site.step(&[ADMIN], "add-observer");
+                site.step(&[new], "start");
+                wait_for_mode(site, &[new], "observer");
+                site.step(&[ADMIN], "promote");
+                wait_for_mode(site, &[new], "follower");
+            }
+        }
+        self.verify(&FIVE[..id], &format!("adding {new}"));
+    }
+
+    fn remove(&mut self, id: usize) {
+        let old = self.select(id);
+        let site = &mut self.site;
+        match self.method {
+            Method::Restart => {
+                site.step(&FIVE[..id - 1], "remove-line");
+                site.step(&FIVE[..id], "stop");
+                site.step(&FIVE[..id - 1], "start");
+            }
+            Method::Reconfig => drop(site.step(&[ADMIN], "remove")),
+        }
+        site.step(&[old], "disable");
+        site.step(&[ADMIN], "forget");
+        self.verify(&FIVE[..id - 1], &format!("removing {old}"));
+    }
+
+    fn replace(&mut self, id: usize) {
+        let member = self.select(id);
+        self.site.boot(member);
+        self.site.step(&[ADMIN], "copy");
+        self.site.step(&[member], "install");
+        self.site.step(&[member], "start");
+        self.verify(&THREE, &format!("replacing {member}"));
+    }
+
+    fn renew_certificate(&mut self, id: usize) {
+        let member = self.select(id);
+        self.site.step(&[ADMIN], "renew");
+        let serial = self.site.run(ADMIN, "openssl x509 -noout -serial -in ensemble/hosts/$HOST/server.crt");
+        let served = "openssl s_client -connect $HOST:2281 2> /dev/null | openssl x509 -noout -serial";
+        self.site.wait_for(ADMIN, served, &serial);
+        self.verify(&THREE, &format!("renewing the certificate of {member}"));
+    }
+
+    fn back_up_and_restore(&mut self) {
+        self.site.step(&["zk1"], "backup");
+        // A restore discards the writes after the last backup by design, so the client pauses for that one.
+        self.writer.ask("pause", "paused");
+        self.site.run(ADMIN, "sh ensemble/shell.sh -server zk1.example.com:2281 sync /");
+        self.site.step(&["zk1"], "backup");
+        self.site.run(ADMIN, "sh ensemble/shell.sh deleteall /written");
+
+        self.site.step(&THREE, "stop");
+        let output = self.site.step(&["zk1"], "restore-first");
+        let (_, rest) = output.split_once("--epoch ").expect("the restore prints an epoch");
+        self.site.set("EPOCH", rest.chars().take_while(char::is_ascii_digit).collect::<String>());
+        self.site.step(&THREE[1..], "restore-others");
+        self.site.step(&THREE, "start");
+        self.verify(&THREE, "the restore");
+    }
+}
+
+fn operate(method: Method) {
+    if !is_full() {
+        return;
+    }
+    let site = need!("the tutorial's operations", Site::start(&FIVE));
+    let mut operator = Operator::start(site, method);
+    operator.rolling_restart();
+    operator.add(4);
+    operator.add(5);
+    operator.remove(5);
+    operator.remove(4);
+    operator.replace(2);
+    operator.renew_certificate(3);
+    operator.back_up_and_restore();
+}
+
+#[test]
+fn without_reconfig_a_client_loses_nothing() {
+    operate(Method::Restart);
+}
+
+#[test]
+fn with_reconfig_a_client_loses_nothing() {
+    operate(Method::Reconfig);
+}
