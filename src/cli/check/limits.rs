@@ -105,7 +105,7 @@ fn impossible_sasl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Opti
     let host_differs = id.contains('/') && auth.kerberos_remove_host_from_principal;
     (actual != id && (realm_differs || host_differs)).then(|| {
         Mismatch::new(
-            format!("the principal {principal} has the id {actual}"),
+            format!("no principal has the id {id}"),
             format!("write sasl:{actual}; `oxkeeper doctor map PRINCIPAL` prints the id of any principal"),
         )
     })

@@ -16,6 +16,8 @@ struct Layout {
     ownership: &'static str,
     conf: &'static str,
     data: &'static str,
+    /// The options of `oxkeeper serve` in the unit.
+    serve_options: &'static str,
     /// The part of zoo.cfg that depends on the preset.
     settings: &'static str,
     /// The commands that create the directories, where the package has not.
@@ -27,6 +29,7 @@ const STANDARD: Layout = Layout {
     ownership: "-o root -g oxkeeper -m 0640",
     conf: "/etc/oxkeeper",
     data: "/var/lib/oxkeeper",
+    serve_options: "--logging /etc/oxkeeper/logging",
     settings: include_str!("templates/standard.cfg"),
     prepare: "",
 };
@@ -36,6 +39,7 @@ const MRS: Layout = Layout {
     ownership: "-o omm -g wheel -m 0600",
     conf: "/etc/zookeeper/conf",
     data: "/srv/BigData/zookeeper",
+    serve_options: "--main-class org.apache.zookeeper.server.quorum.QuorumPeerMain --logging /etc/oxkeeper/logging",
     settings: include_str!("templates/mrs.cfg"),
     prepare: include_str!("templates/prepare-mrs.sh"),
 };
@@ -68,6 +72,13 @@ pub fn files(
         files.push(File::public(folder.join("server.crt"), authority.issue(host, &key, days)?));
         files.push(File::public(folder.join("ca.pem"), authority.certificate_pem()?));
     }
+    if plan.reconfig {
+        let values = [("options", layout.serve_options), ("data", layout.data)];
+        files.push(File::public(
+            folder.join("reconfig.conf"),
+            fill(include_str!("templates/reconfig.conf"), &values),
+        ));
+    }
     // The shared principal of MRS exists already, and exporting it would invalidate the cluster's keytabs.
     if plan.preset == Preset::Standard {
         files.push(File::public(folder.join("kadmin.sh"), kadmin_script(&principal, "zookeeper.keytab")));
@@ -77,7 +88,7 @@ pub fn files(
     Ok(files)
 }
 
-/// The scripts that create all keytabs and that open a shell as the super user.
+/// The scripts that create all keytabs, open a shell as the super user, and change the members.
 pub fn administration(plan: &Plan) -> Vec<File> {
     let principal = plan.admin_principal();
     let keytab = match plan.preset {
@@ -91,6 +102,9 @@ pub fn administration(plan: &Plan) -> Vec<File> {
     if plan.preset == Preset::Standard {
         files.push(File::public("kadmin.sh", include_str!("templates/kadmin-all.sh")));
         files.push(File::public("admin/kadmin.sh", kadmin_script(&principal, "admin.keytab")));
+    }
+    if plan.reconfig {
+        files.push(File::public("reconfig.sh", include_str!("templates/reconfig.sh")));
     }
     files
 }
@@ -137,4 +151,25 @@ fn install_script(plan: &Plan, layout: &Layout, member: &Member) -> String {
             ("install_config", install_config),
         ],
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_layouts_are_those_of_the_packaged_units() {
+        for (layout, unit) in [
+            (STANDARD, include_str!("../../../systemd/oxkeeper.service")),
+            (MRS, include_str!("../../../systemd/mrs.conf")),
+        ] {
+            let Layout { account, serve_options, conf, .. } = layout;
+            assert!(unit.contains(&format!("\nUser={account}\n")));
+            assert!(
+                unit.contains(&format!(
+                    "\nExecStart=/usr/bin/oxkeeper serve {serve_options} {conf}/zoo.cfg\n"
+                ))
+            );
+        }
+    }
 }

@@ -150,7 +150,7 @@ fn add(out: &Path, host: &Host, days: u16) -> Result<String, SetupError> {
     let Member { id, host } = &member;
     let mut report = format!("Wrote the files of {host}, which is member {id}.\n");
     report += &next_steps(&plan, out, host.as_str());
-    report += &format!("  - Add it to the ensemble as members.md describes: {}\n", member.server_line());
+    report += &format!("  - Add it to the ensemble as members.md describes, with ID={id} HOST={host}\n");
     report += &format!("  - Give the clients the new connect string: {}\n", plan.connect_string(&members));
     Ok(report)
 }

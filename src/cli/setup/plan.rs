@@ -51,7 +51,7 @@ pub struct Member {
 }
 
 impl Member {
-    pub fn server_line(&self) -> String {
+    fn server_line(&self) -> String {
         format!("server.{}={}:2888:3888", self.id, self.host)
     }
 }

@@ -8,7 +8,7 @@ repository=$(cd "$(dirname "$0")/../../.." && pwd)
 hostname "$name"
 mkdir -p "$dir/layers" "$dir/home"
 mount -t tmpfs tmpfs "$dir/layers"
-for path in /etc /usr/bin /var/lib /var/log /var/backups; do
+for path in /etc /srv /usr/bin /usr/share /var/lib /var/log /var/backups; do
     layer=$dir/layers/${path//\//-}
     mkdir -p "$layer/upper" "$layer/work"
     mount -t overlay overlay -o "lowerdir=$path,upperdir=$layer/upper,workdir=$layer/work" "$path"
@@ -27,6 +27,7 @@ done
 install -d -m 0750 -g oxkeeper /etc/oxkeeper
 install -m 0640 -g oxkeeper "$repository"/packaging/etc/* /etc/oxkeeper
 install -D "$repository/systemd/oxkeeper.service" /etc/systemd/system/oxkeeper.service
+install -D -t /usr/share/oxkeeper/systemd "$repository"/systemd/*.conf
 
 touch "$dir/booted"
 # All processes of the host end with this one, so they cannot outlive a test that was killed by much.

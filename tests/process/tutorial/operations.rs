@@ -5,6 +5,7 @@ use super::{THREE, install, manual, wait_for_mode};
 use crate::harness::size::is_full;
 use crate::need;
 use crate::support::actor::Actor;
+use crate::support::skip::not_run;
 
 const FIVE: [&str; 5] = ["zk1", "zk2", "zk3", "zk4", "zk5"];
 
@@ -39,6 +40,10 @@ impl Operator {
         let writes = self.writer.ask("verify", "verified");
         if matches!(self.method, Method::Reconfig) {
             assert_eq!(config.matches(":participant").count(), members.len(), "{config}");
+            // The server has rewritten its configuration, and the tools see the result.
+            let lines =
+                "grep -c '^server' $(sed -n 's/^dynamicConfigFile=//p' /etc/oxkeeper/zoo.cfg) < /dev/null";
+            self.site.wait_for("zk1", lines, &members.len().to_string());
         }
         println!("{:?}: after {task}, all {writes} writes and the session are there", self.method);
     }
@@ -134,10 +139,11 @@ impl Operator {
 }
 
 fn operate(method: Method) {
+    let part = format!("operating the tutorial's ensemble ({method:?})");
     if !is_full() {
-        return;
+        return not_run(&part, "`make process` runs it");
     }
-    let site = need!("the tutorial's operations", Site::start(&FIVE));
+    let site = need!(&part, Site::start(&FIVE));
     let mut operator = Operator::start(site, method);
     operator.rolling_restart();
     operator.add(4);
