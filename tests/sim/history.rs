@@ -101,6 +101,8 @@ pub struct History {
     pub sessions: HashMap<i64, i32>,
     /// Sessions that were closed.
     pub closed: HashMap<i64, i64>,
+    /// Whether a promotion has cut off the end of an earlier history.
+    pub was_cut: bool,
     paths: HashMap<String, Vec<Version>>,
 }
 
@@ -113,6 +115,7 @@ impl History {
             tree: Tree::new(config),
             sessions: HashMap::new(),
             closed: HashMap::new(),
+            was_cut: false,
             paths: HashMap::new(),
         }
     }
@@ -153,6 +156,11 @@ impl History {
     pub fn at(&self, zxid: i64) -> Option<&Delivered> {
         let place = upto(&self.log, zxid).checked_sub(1)?;
         (self.log[place].zxid == zxid).then(|| &self.known[place])
+    }
+
+    /// Whether a client saw `zxid` in a part of the history that a promotion gave up.
+    pub fn has_given_up(&self, zxid: i64) -> bool {
+        self.was_cut && self.at(zxid).is_none()
     }
 
     /// The digest that a tree after `zxid` must have; `None` before the first transaction.

@@ -71,7 +71,7 @@ impl Node {
     pub fn serve(&mut self, epoch: u32, now: Now) {
         let held = self.take_held(epoch);
         let Some(learner) = self.role.learner_mut() else { return };
-        learner.serve();
+        learner.serve(epoch);
         // Another leader may have heard from the silent sessions since.
         self.forget_silence();
         let committed = self.applier.committed();

@@ -55,6 +55,10 @@ impl LeaderState {
         LeaderState { epoch, ..LeaderState::default() }
     }
 
+    pub fn epoch(&self) -> u32 {
+        self.epoch
+    }
+
     /// How long each session has been silent, for the case that this member leads the next epoch too.
     pub fn silence(&self, sessions: Tracker) -> Silence {
         Silence::new(self.epoch, sessions, self.reported.values().copied())

@@ -84,7 +84,8 @@ impl Queue {
 
 #[derive(Debug, Default)]
 pub struct LearnerState {
-    is_serving: bool,
+    /// The epoch of the leader, once the learner is in sync with it.
+    serving_epoch: Option<u32>,
     queues: HashMap<SessionId, Queue>,
     /// The number of entries in all queues.
     waiting: usize,
@@ -113,11 +114,15 @@ impl LearnerState {
 
     /// Whether the learner is in sync with its leader and accepts clients.
     pub fn is_serving(&self) -> bool {
-        self.is_serving
+        self.serving_epoch.is_some()
     }
 
-    pub fn serve(&mut self) {
-        self.is_serving = true;
+    pub fn serving_epoch(&self) -> Option<u32> {
+        self.serving_epoch
+    }
+
+    pub fn serve(&mut self, epoch: u32) {
+        self.serving_epoch = Some(epoch);
     }
 
     /// The number of requests in all queues.
@@ -132,7 +137,7 @@ impl LearnerState {
     }
 
     pub fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
-        if self.is_serving {
+        if self.is_serving() {
             into.append(&mut self.to_leader);
         }
     }
@@ -314,7 +319,7 @@ impl LearnerState {
     /// Stops serving, and forgets the syncs and revalidations that the lost leader was to answer. The queues stay.
     pub fn suspend(&mut self) {
         self.reported_ms = None;
-        self.is_serving = false;
+        self.serving_epoch = None;
         self.syncs.clear();
         self.answered_syncs.clear();
         self.renewals.clear();

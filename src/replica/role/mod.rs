@@ -42,6 +42,15 @@ impl RoleState {
         }
     }
 
+    /// The epoch of the established leader under which the node serves, which may be the node itself.
+    pub fn serving_epoch(&self) -> Option<u32> {
+        match self {
+            RoleState::Leading(leader) => Some(leader.epoch()),
+            RoleState::Learning(learner) => learner.serving_epoch(),
+            RoleState::Standalone | RoleState::Looking | RoleState::ReadOnly => None,
+        }
+    }
+
     /// Whether the node turns requests into transactions.
     pub fn proposes(&self) -> bool {
         matches!(self, RoleState::Standalone | RoleState::Leading(_))

@@ -2,7 +2,8 @@
 //!
 //! # Invariants
 //!
-//! * A client that has seen a later zxid than this server is refused, because it would go back in time.
+//! * A client that has seen a later zxid than this server is refused, because it would go back in time. A member that
+//!   serves in an epoch has seen all that is left of the earlier ones.
 //! * A client learns of its new session only after the session's transaction is applied.
 //! * A session is handed over only to a client that knows its password. The connection that holds it is not touched
 //!   before that is proven.
@@ -55,9 +56,14 @@ fn reason_to_refuse(cx: &Context<'_>, applier: &Applier, request: &ConnectReques
         RoleState::Looking => false,
     };
     let store = cx.shared.store();
+    // A member serves only after it has applied the history with which its leader was established, and that history is
+    // final. A later zxid of an earlier epoch was given up by a restore or a promotion, so no other member has it either.
+    // Refusing such clients would lock them out until the first write, which may have to come from one of them.
+    let epoch_start = cx.role.serving_epoch().map_or(Zxid::ZERO, |epoch| Zxid::new(epoch, 0));
+    let reached = store.tree.last_zxid().max(epoch_start);
     if !serves {
         Some("this server has no leader, or is not up to date yet; it must try another one")
-    } else if request.last_zxid_seen > store.tree.last_zxid().0 && !mutant::on("lagging-server-taken") {
+    } else if request.last_zxid_seen > reached.0 && !mutant::on("lagging-server-taken") {
         Some("it has seen a later zxid than this server; it must try another one")
     } else if !cx.role.is_read_only() {
         None

@@ -65,7 +65,9 @@ impl Check for ClientOrder {
                     let (want, got) = (sent.xid, header.xid);
                     return Err(format!("{} answers {got} where {want} is next: {:?}", id(*who), sent.ask));
                 }
-                let counts = header.xid != xid::PING && !client.reads_only;
+                let counts = header.xid != xid::PING
+                    && !client.reads_only
+                    && !view.history.has_given_up(client.last_zxid);
                 if counts && header.zxid.0 > 0 && header.zxid.0 < client.last_zxid {
                     let (back, from) = (header.zxid, z(client.last_zxid));
                     return Err(format!(
@@ -81,7 +83,8 @@ impl Check for ClientOrder {
                 if view.history.opened(*session) {
                     self.resumed.insert(*session, (client.last_xid(), self.proposed));
                 }
-                if *last < client.last_zxid {
+                // No member will ever reach a zxid that was given up, so its client has to go back.
+                if *last < client.last_zxid && !view.history.has_given_up(client.last_zxid) {
                     return Err(format!(
                         "{} is at {} and takes client {}, which has seen {}",
                         id(*who),

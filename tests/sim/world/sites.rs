@@ -189,6 +189,7 @@ impl World {
         before.log[..kept]
             .iter()
             .for_each(|entry| self.history.deliver(entry).expect("it was delivered before"));
+        self.history.was_cut = true;
         self.summary.lost_with_sites += (before.log.len() - kept) as u64;
         self.checks = Checks::new(self.plan.only, self.plan.off.clone());
         self.floor = self.floor.min(history::last(&self.history.log));
