@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * The member decides ([`crate::zab::sites`]); this command asks once, and then only watches.
+//! * The member decides ([`crate::zab::sites`]); this command asks for the promotion once, and otherwise only watches.
 //! * Exits with status 0 when this site serves or a dry run finds no objection, with 1 when the member refused or did not
 //!   answer or the site does not serve in time, with 2 when nobody could be asked.
 //! * A failure after the request was sent says what may have changed.
@@ -19,6 +19,9 @@ use crate::zab::sites::{Promotion, PromotionReport, SiteState, Verdict};
 
 const POLL: Duration = Duration::from_millis(50);
 
+/// How often the command shows that it is still waiting for the active site to time out.
+const WAIT_NOTICE: Duration = Duration::from_secs(2);
+
 /// The leader may still hand over while the end of the request is on its way there.
 const SWITCH_GIVEN_UP: Duration = Duration::from_millis(SWITCH_TIMEOUT_MS + HEARTBEAT_TIMEOUT_MS);
 
@@ -27,6 +30,9 @@ const MIN_PATIENCE: Duration = Duration::from_millis(RESCUE_PATIENCE_MS + 1000);
 
 const LAPSED: &str =
     "no majority of this site answered in time, or the active site answered again; nothing was changed";
+
+const STILL_IN_DOUBT: &str = "Nothing was changed. If syncLimit ticks take longer, raise --timeout. Otherwise those members \
+    can still reach the active site: run oxkeeper promote --dry-run on one of them.";
 
 const NOT_HANDED_OVER: &str = "the other site did not hand over and stays active: see its leader's log";
 
@@ -57,7 +63,7 @@ pub struct PromoteArgs {
     /// Go on although the other site answers or may have newer data
     #[arg(long)]
     force: bool,
-    /// How long to wait until this site serves
+    /// How long to wait for a silent site to time out, and then until this site serves
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u32,
 }
@@ -69,6 +75,9 @@ pub fn run(args: &PromoteArgs) -> i32 {
 
 fn promote(args: &PromoteArgs) -> Result<String, i32> {
     let asked = Promotion { planned: args.planned, force: args.force, dry_run: args.dry_run };
+    if !args.planned && !args.force {
+        wait_for_timeout_of_active_site(args)?;
+    }
     let if_unknown = if args.dry_run { "A dry run changes nothing." } else { UNKNOWN };
     let report = ask(args, asked).map_err(|e| e.report("promote", if_unknown))?;
     report.findings.iter().for_each(|line| println!("{line}"));
@@ -78,6 +87,28 @@ fn promote(args: &PromoteArgs) -> Result<String, i32> {
         Verdict::Possible => Ok("this site can be promoted; nothing was changed".to_owned()),
         Verdict::UnderWay if args.dry_run => Ok("this site is about to serve".to_owned()),
         Verdict::UnderWay => wait_until_serving(args),
+    }
+}
+
+/// Waits while the active site is silent, but not yet taken for lost. Only dry runs are sent, so the operator can
+/// interrupt the wait without consequences.
+fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), i32> {
+    let begun = Instant::now();
+    let mut next_notice = Duration::ZERO;
+    loop {
+        let report = ask(args, Promotion { dry_run: true, ..Promotion::default() })
+            .map_err(|e| e.report("promote", "Nothing was changed."))?;
+        let (Verdict::Refused(why), true) = (&report.verdict, report.is_temporary) else { return Ok(()) };
+        let waited = begun.elapsed();
+        if waited.as_secs() >= u64::from(args.timeout) {
+            report.findings.iter().for_each(|line| println!("{line}"));
+            return Err(failed(&format!("gave up after {} s: {why}\n{STILL_IN_DOUBT}", args.timeout)));
+        }
+        if waited >= next_notice {
+            println!("waiting ({} of at most {} s): {why}", waited.as_secs(), args.timeout);
+            next_notice = waited + WAIT_NOTICE;
+        }
+        sleep(POLL);
     }
 }
 

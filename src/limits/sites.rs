@@ -11,6 +11,9 @@ pub const HEARTBEAT_MS: u64 = 250;
 /// read ([`ELECTION_NOTES_PER_SECOND`](super::ELECTION_NOTES_PER_SECOND)).
 pub const SWITCH_HEARTBEAT_MS: u64 = 20;
 
+/// After this silence `promote` no longer says that a site answers, and waits for it to time out.
+pub const HEARTBEAT_OVERDUE_MS: u64 = 3 * HEARTBEAT_MS;
+
 /// A member whose last heartbeat is this old counts as gone: twelve heartbeats are missing.
 pub const HEARTBEAT_TIMEOUT_MS: u64 = 3000;
 

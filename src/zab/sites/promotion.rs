@@ -10,11 +10,12 @@
 //! * Asking again is harmless.
 
 use super::{HEARTBEAT_TIMEOUT, Sites};
-use crate::limits::{HEARTBEAT_MS, SWITCH_LAG_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
+use crate::limits::{HEARTBEAT_MS, HEARTBEAT_OVERDUE_MS, SWITCH_LAG_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
 use crate::peer::{Heartbeat, Position};
 use crate::types::{Generation, Instant, ServerId, Zxid, mutant};
 use crate::zab::Quorum;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::time::Duration;
 
 /// What an operator asks for.
@@ -77,12 +78,49 @@ pub struct PromotionReport {
     /// The state after the decision. A server of an earlier release does not report it.
     #[serde(default)]
     pub site: Option<SiteState>,
+    /// Whether the refusal ends by itself if the active site stays silent.
+    #[serde(default)]
+    pub is_temporary: bool,
 }
 
 impl PromotionReport {
     /// A refusal before anything was looked at.
     pub fn refused(why: &str) -> PromotionReport {
-        PromotionReport { findings: Vec::new(), verdict: Verdict::Refused(why.to_owned()), site: None }
+        PromotionReport {
+            findings: Vec::new(),
+            verdict: Verdict::Refused(why.to_owned()),
+            site: None,
+            is_temporary: false,
+        }
+    }
+}
+
+/// Why a member that does not hear the active site cannot take it for lost yet.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Doubt {
+    /// Its members have missed heartbeats, but not yet enough to count as gone.
+    Overdue,
+    /// These members of the standby site still serve under the old leader, or hear a member of its site.
+    StillAttached(Vec<ServerId>),
+    /// This member has not listened for long enough.
+    JustStarted,
+}
+
+impl fmt::Display for Doubt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Doubt::Overdue => f.write_str("the active site has fallen silent, but has not timed out yet"),
+            Doubt::StillAttached(members) => {
+                let members: Vec<String> = members.iter().map(ServerId::to_string).collect();
+                write!(
+                    f,
+                    "the active site is silent here, but its connection to {} has not timed out, which takes up to \
+                     syncLimit ticks",
+                    members.join(", ")
+                )
+            }
+            Doubt::JustStarted => f.write_str("this member has not had the time to hear the active site"),
+        }
     }
 }
 
@@ -101,6 +139,10 @@ impl Sites {
             findings.push(format!("the most advanced copy is that of {holder}, up to {}", position.last));
             findings.extend(self.describe_loss(asked, holder, now));
         }
+        if let Some(doubt) = self.doubt(asked, now).filter(|_| best.is_some()) {
+            let verdict = Verdict::Refused(doubt.to_string());
+            return PromotionReport { findings, verdict, site: Some(self.site_state()), is_temporary: true };
+        }
         let verdict = match best {
             _ if !self.stands_by() && self.has_leader() => Ok(Verdict::Serving),
             None => Err("no majority of this site answers with data: start its members"),
@@ -109,7 +151,27 @@ impl Sites {
             Some((best, _)) => self.take_over(asked, best, now),
         };
         let verdict = verdict.unwrap_or_else(|why| Verdict::Refused(why.to_owned()));
-        PromotionReport { findings, verdict, site: Some(self.site_state()) }
+        PromotionReport { findings, verdict, site: Some(self.site_state()), is_temporary: false }
+    }
+
+    /// What an unplanned promotion has to wait for while the active site is silent. Each member of this site notices a
+    /// sudden loss in its own time, first by heartbeats and then by its link to the leader.
+    fn doubt(&self, asked: Promotion, now: Instant) -> Option<Doubt> {
+        if asked.planned || asked.force || !self.stands_by() {
+            return None;
+        }
+        let last_heard = self.of(self.active()).map(|(id, _)| self.members[&id].1).max();
+        if let Some(heard) = last_heard {
+            return (now.since(heard) >= Duration::from_millis(HEARTBEAT_OVERDUE_MS))
+                .then_some(Doubt::Overdue);
+        }
+        let attached: Vec<ServerId> =
+            self.of(self.standby()).filter(|(_, member)| member.hears_active).map(|(id, _)| id).collect();
+        if !attached.is_empty() {
+            return Some(Doubt::StillAttached(attached));
+        }
+        (now.since(self.entered) < HEARTBEAT_TIMEOUT && self.lag.last_contact().is_none())
+            .then_some(Doubt::JustStarted)
     }
 
     fn site_state(&self) -> SiteState {
@@ -164,10 +226,6 @@ impl Sites {
             (
                 self.of(self.standby()).any(|(_, member)| member.hears_active),
                 "the active site still answers: add --planned to switch without a loss, or --force",
-            ),
-            (
-                now.since(self.entered) < HEARTBEAT_TIMEOUT && self.lag.last_contact().is_none(),
-                "this member has not had the time to hear the active site: try again in some seconds",
             ),
             (
                 Generation::of(best.epoch) < self.generation,

@@ -288,3 +288,23 @@ fn ensemble_a_frozen_member_drops_the_requests_of_callers_that_gave_up() {
         promote(group, 4, &["--force", "--dry-run"]).1.contains("can be promoted")
     });
 }
+
+#[test]
+fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
+    let _turn = turn();
+    let (mut group, _wan) = start(Security::PLAIN, &[]);
+    site(0).for_each(|id| group.member(id).signal(Signal::STOP));
+    let mut outcome = (None, String::new());
+    wait_until(&mut group, "the heartbeats are overdue", |group| {
+        outcome = promote(group, 4, &[]);
+        let said = &outcome.1;
+        let is_said_to_answer = said.contains("still answers");
+        assert!(!is_said_to_answer || said.matches("(active site): does not answer").count() < 3, "{said}");
+        !is_said_to_answer
+    });
+    site(0).for_each(|id| group.member(id).kill());
+    // On a slow machine the site may time out between two runs, so a `waiting` line cannot be required.
+    let (code, said) = outcome;
+    assert!(code == Some(0) && said.contains("this site serves"), "{said}\n{}", group.logs());
+    println!("{said}");
+}

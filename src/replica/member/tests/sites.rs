@@ -156,6 +156,28 @@ fn a_lesser_copy_than_the_one_that_was_reported_needs_force() {
 }
 
 #[test]
+fn a_silent_site_is_waited_for_and_never_said_to_answer() {
+    let mut cluster = two_sites();
+    cluster.cut_off(&FIRST);
+    let mut waits_at = |at, because| {
+        refused(&mut cluster, at, PLAIN, because);
+        let is_temporary = cluster.reports.last().unwrap().is_temporary;
+        cluster.pass(800);
+        is_temporary
+    };
+    assert!(!waits_at(5, "still answers"));
+    assert!(waits_at(5, "has fallen silent"));
+    // A member that starts now has never heard the active site, unlike the others.
+    cluster.kill(4);
+    cluster.start(4);
+    cluster.pass(600);
+    refused(&mut cluster, 4, PLAIN, "connection to server.5, server.6 has not timed out");
+    assert!(cluster.reports.last().unwrap().is_temporary);
+    cluster.pass(4000);
+    promoted(&mut cluster, 4, PLAIN);
+}
+
+#[test]
 fn two_operators_begin_the_same_generation() {
     let mut cluster = two_sites();
     kill(&mut cluster, &FIRST);
