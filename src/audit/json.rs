@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::layout::{push_entry, result, shown_id, znode_type};
 use crate::types::Acl;
 use crate::types::decision::Decision;
-use crate::types::java::{java_ip, java_iso8601};
+use crate::types::java::{java_ip, rfc3339};
 use crate::types::text::is_control;
 
 /// The keys, in their order.
@@ -63,7 +63,7 @@ pub(super) fn event(decision: &Decision<'_>) -> String {
     let shown = |scheme: &str, id: &str| format!("{scheme}:{}", shown_id(scheme, id));
     let extra = decision.extra.iter().map(|(k, v)| ((*k).to_owned(), (*v).into()));
     let event = Event {
-        time: format!("{}Z", java_iso8601(decision.wall_ms).replace(' ', "T").replace(',', ".")),
+        time: rfc3339(decision.wall_ms),
         session: who.session.map(|id| id.to_string()),
         user: who.user,
         principal: who.principal,

@@ -16,6 +16,7 @@ use super::layout::{Layout, escaped};
 use super::shorten;
 use crate::limits::AUDIT_SEARCHED;
 use crate::types::decision::{Recorded, RecordsOfZnode};
+use crate::types::java::iso8601_to_rfc3339;
 
 /// Up to `most` records of a znode from the last [`AUDIT_SEARCHED`] bytes of the files.
 ///
@@ -136,7 +137,7 @@ fn text_record(fields: Fields<'_>, spellings: &[String]) -> Option<Recorded> {
     };
     let value = |key| fields.value(key).unwrap_or_default();
     Some(printable(
-        &fields.time()?,
+        &iso8601_to_rfc3339(&fields.time()?),
         value("user"),
         value("ip"),
         value("operation"),
@@ -156,7 +157,11 @@ fn json_record(record: &str, spellings: &[String]) -> Option<Recorded> {
     };
     let value = |key: &str| record[key].as_str().unwrap_or_default();
     let who = record["principal"].as_str().unwrap_or(value("user"));
-    Some(printable(value("time"), who, value("ip"), value("operation"), &requested, value("result")))
+    let zxid = record["zxid"].as_str().map(|zxid| escaped(zxid, '\t'));
+    Some(Recorded {
+        zxid,
+        ..printable(value("time"), who, value("ip"), value("operation"), &requested, value("result"))
+    })
 }
 
 /// What the parts of a multi do to the wanted znode, each operation once.
@@ -188,7 +193,7 @@ fn printable(
     };
     let [time, who, address, operation, result] =
         [time, who, address, &operation, result].map(|text| escaped(text, '\t'));
-    Recorded { time, who, address, operation, result }
+    Recorded { time, who, address, operation, result, zxid: None }
 }
 
 #[cfg(test)]
@@ -222,7 +227,12 @@ mod tests {
                     "{layout:?}"
                 );
                 assert!(found.cut && found.newest.iter().all(|r| r.operation.starts_with("setData")));
-                assert!(found.newest.iter().all(|r| r.result == "success" && r.time.starts_with("19")));
+                assert!(
+                    found
+                        .newest
+                        .iter()
+                        .all(|r| r.result == "success" && r.time.starts_with("1970-01-01T00:00:00.0"))
+                );
             }
             let all = of_znode(&path, "/a/b", 100).unwrap();
             assert_eq!((all.newest.len(), all.cut), (20, false));

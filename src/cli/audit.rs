@@ -7,16 +7,18 @@
 //!   there is nothing to verify or a file cannot be read.
 //! * Nothing is changed.
 
+mod transactions;
+mod znode;
+
 use std::io::{self, Write};
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
 use crate::audit::layout::escaped;
-use crate::audit::records::of_znode_in_all_files;
 use crate::audit::verify::{Report, verify};
 use crate::config::EXIT_BAD_CONFIG;
-use crate::types::decision::Recorded;
+pub use znode::ZnodeArgs;
 
 /// Look after audit files
 #[derive(Debug, Clone, Args)]
@@ -35,20 +37,6 @@ pub enum AuditCommand {
     Znode(ZnodeArgs),
 }
 
-/// A znode, and where its records are.
-#[derive(Debug, Clone, Args)]
-pub struct ZnodeArgs {
-    /// Path of the znode
-    #[arg(value_name = "ZNODE")]
-    pub path: String,
-    /// The newest audit file (audit.file); older ones beside it are read, too
-    #[arg(value_name = "FILE")]
-    pub file: PathBuf,
-    /// At most so many records
-    #[arg(long, value_name = "N", default_value_t = 100)]
-    pub most: usize,
-}
-
 /// Files to verify.
 #[derive(Debug, Clone, Args)]
 pub struct VerifyArgs {
@@ -61,7 +49,7 @@ pub struct VerifyArgs {
 pub fn run(args: &AuditArgs) -> i32 {
     let args = match &args.command {
         AuditCommand::Verify(args) => args,
-        AuditCommand::Znode(args) => return znode(args),
+        AuditCommand::Znode(args) => return znode::run(args),
     };
     let report = match verify(&args.paths) {
         Ok(report) if report.files > 0 => report,
@@ -78,40 +66,6 @@ pub fn run(args: &AuditArgs) -> i32 {
     // A closed pipe (`| head`) changes nothing about the verdict.
     let _ = print(&report, out).and_then(|()| out.flush());
     i32::from(!report.findings.is_empty())
-}
-
-fn znode(args: &ZnodeArgs) -> i32 {
-    let found = match of_znode_in_all_files(&args.file, &args.path, args.most) {
-        Ok(found) => found,
-        Err(e) => {
-            eprintln!("oxkeeper audit znode: {}", printable(&e));
-            return EXIT_BAD_CONFIG;
-        }
-    };
-    let out = &mut io::stdout().lock();
-    for record in &found.newest {
-        let Recorded { time, who, address, operation, result } = record;
-        if writeln!(out, "{time}\t{who}\t{address}\t{operation}\t{result}").is_err() {
-            return 0; // a closed pipe (`| head`)
-        }
-    }
-    if found.cut {
-        eprintln!("there are older records: raise --most to see them");
-    } else if let Some(prefix) = sequential_prefix(&args.path)
-        && !found.newest.iter().any(|record| record.operation.starts_with("create"))
-    {
-        eprintln!(
-            "if this znode is sequential, the request that created it is recorded under {}",
-            printable(&prefix)
-        );
-    }
-    0
-}
-
-/// The path that a client would have asked for, if the name ends with a sequence number.
-fn sequential_prefix(path: &str) -> Option<&str> {
-    let (prefix, number) = path.split_at_checked(path.len().checked_sub(10)?)?;
-    number.bytes().all(|byte| byte.is_ascii_digit()).then_some(prefix)
 }
 
 /// The names and the contents of the files are not trusted: they are what is being verified.
@@ -145,12 +99,6 @@ mod tests {
 
     fn verdict(paths: Vec<PathBuf>) -> i32 {
         run(&AuditArgs { command: AuditCommand::Verify(VerifyArgs { paths }) })
-    }
-
-    #[test]
-    fn a_sequence_number_has_ten_digits() {
-        assert_eq!(sequential_prefix("/lock-10000000012"), Some("/lock-1"));
-        assert_eq!(["/lock-000000012", "/a", "/ééééé1"].map(sequential_prefix), [None; 3]);
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
 use crate::storage::names;
 use crate::types::Zxid;
-use crate::types::java::java_iso8601;
+use crate::types::java::rfc3339;
 use clap::{Args, Subcommand};
 use std::fs::File;
 use std::io::{self, Write};
@@ -97,10 +97,10 @@ pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), Fault> {
         writeln!(out, "snapshot {}: {} znodes", s.zxid.0, s.znodes)?;
     }
     for l in &m.logs {
-        let from = java_iso8601(l.first_time);
-        let to = java_iso8601(l.latest_time);
+        let from = rfc3339(l.first_time);
+        let to = rfc3339(l.latest_time);
         let (first, last, count) = (l.first.0, l.last.0, l.transactions);
-        writeln!(out, "log {first} to {last}: {count} transactions, {from} to {to} UTC")?;
+        writeln!(out, "log {first} to {last}: {count} transactions, {from} to {to}")?;
     }
     if let Some(RecordedDigest { zxid, digest, .. }) = &m.digest {
         writeln!(out, "digest {digest} at {}", zxid.0)?;
@@ -140,9 +140,10 @@ fn stream(disk: &RealDisk, dirs: &Dirs, all: bool, pace: &mut Pace) -> Result<()
             "--to - writes a tar archive, but standard output is a terminal; redirect it to a file or a pipe";
         return Err(Fault::Usage(why.to_owned()));
     }
+    let begun = now();
     let plan = planned(disk, dirs, &mut || plan::first(disk, dirs, all, pace))?;
     let notices = plan.notices.clone();
-    let manifest = Manifest::new(now(), source(disk, dirs));
+    let manifest = Manifest::new(begun, source(disk, dirs));
     let seconds = u64::try_from(clock::wall_ms() / 1000).unwrap_or(0);
     let mut out = io::BufWriter::new(destination.stdout());
     let done = tar::write(manifest, plan, seconds, pace, &mut Progress::on_terminal(), &mut out)?;
@@ -157,6 +158,7 @@ fn into_folder(
     pace: &mut Pace,
 ) -> Result<(), Fault> {
     let _ours = occupy(root)?;
+    let begun = now();
     let (mut manifest, plan) = match folder::manifest(disk, root)? {
         Some(manifest) => {
             let checksum =
@@ -170,12 +172,12 @@ fn into_folder(
         None => {
             begin(root)?;
             let plan = planned(disk, dirs, &mut || plan::first(disk, dirs, args.all, pace))?;
-            (Manifest::new(now(), Source::default()), plan)
+            (Manifest::new(begun.clone(), Source::default()), plan)
         }
     };
     let notices = plan.notices.clone();
     let snapshots: Vec<Zxid> = plan.snapshots.iter().map(|(s, _)| s.zxid.0).collect();
-    let about = (now(), source(disk, dirs));
+    let about = (begun, source(disk, dirs));
     folder::add(disk, root, &mut manifest, about, plan, pace, &mut Progress::on_terminal())?;
     match std::fs::remove_file(root.join(BEGUN)) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => {
@@ -271,8 +273,8 @@ fn source(disk: &RealDisk, dirs: &Dirs) -> Source {
     }
 }
 
-/// The wall clock as RFC 3339 in UTC, to the second.
+/// The time for the manifest. It is taken before the server's files are listed, because `restore --at` relies on the
+/// backup having everything that was logged until then.
 fn now() -> String {
-    let text = java_iso8601(clock::wall_ms());
-    format!("{}Z", text.split(',').next().unwrap_or_default().replacen(' ', "T", 1))
+    rfc3339(clock::wall_ms())
 }

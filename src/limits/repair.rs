@@ -37,6 +37,13 @@ pub const RESTORE_BATCH_OPS: usize = 200;
 /// Bytes of paths and data of one multi of a subtree that is restored: far below `jute.maxbuffer`.
 pub const RESTORE_BATCH_BYTES: usize = 256 << 10;
 
+/// How far a subtree restore advances sequence counters in total, unless the operator allows more. Each step is a create
+/// and a delete in the transaction log and in the audit log.
+pub const RESTORE_SEQUENCE_STEPS: u64 = 100_000;
+
+/// Steps of a sequence counter in one multi.
+pub const RESTORE_SEQUENCE_BATCH: usize = 500;
+
 /// Bytes of znodes that a comparison sorts in memory before they go to a temporary file.
 pub const DIFF_RUN_BYTES: usize = 16 << 20;
 

@@ -18,7 +18,8 @@ use std::path::PathBuf;
 const TEXT: &str = "The transaction logs that follow these snapshots are in dataLogDir. While this file exists, Oxkeeper \
     takes an empty dataLogDir for a lost disk.\n";
 
-fn path(dirs: &Dirs) -> PathBuf {
+/// Where the witness lies.
+pub fn path(dirs: &Dirs) -> PathBuf {
     dirs.snap().join("oxkeeper.has-log-dir")
 }
 

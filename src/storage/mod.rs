@@ -16,7 +16,7 @@ pub mod epoch;
 pub mod error;
 pub mod install;
 pub mod log;
-mod log_witness;
+pub mod log_witness;
 pub mod mark;
 pub mod names;
 mod preserve;

@@ -18,10 +18,10 @@ use std::path::{Path, PathBuf};
 /// Sets that are kept at most: one that was damaged so often needs another disk.
 pub const KEPT: u32 = 3;
 
-const MARKER: &str = "relearn";
+pub(super) const MARKER: &str = "relearn";
 const REASON: &str = "reason.txt";
 /// Files of ours that describe the history, and are worth nothing without it.
-const OURS: [&str; 4] = ["mark.0", "mark.1", "exact-from", super::committed::NAME];
+pub(super) const OURS: [&str; 4] = ["mark.0", "mark.1", "exact-from", super::committed::NAME];
 
 /// What the file `relearn` says.
 struct Relearn {

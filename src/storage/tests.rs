@@ -232,7 +232,7 @@ fn a_missing_log_is_noticed_and_an_emptied_folder_is_not() {
     let empty = MemDisk::with(disk.state());
     disk.remove(&at("log.1")).unwrap();
     let e = open(&disk).map(|_| ()).unwrap_err();
-    assert!(e.cure.contains("/z/oxkeeper"), "{e}");
+    assert!(e.cure.contains("--accept-older --data-dir /z "), "{e}");
     for n in version_2(&empty) {
         empty.remove(&at(&n)).unwrap();
     }

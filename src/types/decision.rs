@@ -257,7 +257,7 @@ impl<'a> Decision<'a> {
 /// A record of the audit log, read back.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Recorded {
-    /// When, as it stands there.
+    /// When, as RFC 3339 in UTC.
     pub time: String,
     /// The user, or the principal where the layout has it.
     pub who: String,
@@ -267,6 +267,8 @@ pub struct Recorded {
     pub operation: String,
     /// `success`, `failure` or `invoked`.
     pub result: String,
+    /// The transaction, which only the layout `json` records.
+    pub zxid: Option<String>,
 }
 
 /// What the audit log tells of one znode.

@@ -125,6 +125,16 @@ pub fn java_iso8601(millis: i64) -> String {
     )
 }
 
+/// RFC 3339 in UTC, as `restore --at` accepts it: `2026-11-20T08:14:32.123Z`. Such times sort as text.
+pub fn rfc3339(millis: i64) -> String {
+    iso8601_to_rfc3339(&java_iso8601(millis))
+}
+
+/// Converts a time from the notation of [`java_iso8601`] to that of [`rfc3339`].
+pub fn iso8601_to_rfc3339(time: &str) -> String {
+    format!("{}Z", time.replace(' ', "T").replace(',', "."))
+}
+
 /// Days since 1970 as (year, month 1..12, day 1..31) of the Gregorian
 /// calendar, counted in eras of 400 years that begin on the first of March.
 fn civil(days: i64) -> (i64, i64, i64) {

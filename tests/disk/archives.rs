@@ -170,6 +170,10 @@ fn what_was_purged_before_it_was_backed_up_is_a_gap_that_no_restore_jumps() {
     assert!(code == 1 && said.contains("cannot be reached") && !home.path().join("hole").exists(), "{said}");
     let early = format!("0x{:x}", logs[1].first.0 - 1);
     assert_eq!(restore(&early, "early").0, 0);
+    let manifest = open(&disk, &backup).unwrap().manifest;
+    let in_the_gap = oxkeeper::types::java::rfc3339(manifest.logs[1].first_time - 1);
+    let (code, said) = restore(&in_the_gap, "hole");
+    assert!(code == 1 && said.contains(&format!("Give --at {early} for the last state before")), "{said}");
     assert_eq!(restore("end", "end").0, 0);
     let state = crate::disk::files::state_of(&home.path().join("end"));
     assert_eq!(state, crate::disk::files::state_of(&all));

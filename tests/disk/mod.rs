@@ -12,6 +12,7 @@ mod files;
 mod golden;
 mod growth;
 mod operators;
+mod recovery;
 mod released;
 mod self_repair;
 mod takeover;

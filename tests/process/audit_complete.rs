@@ -327,8 +327,9 @@ fn a_flood_does_not_push_out_the_records_of_another_user() {
             expect(&mut wire, OpCode::Multi, &Request::Multi((0..200).map(|_| part()).collect()), Code::Ok);
         }
         let found = audit_command(&["znode", "/evidence"], &folder.join("audit.log"));
-        let created =
-            |line: &str| line.contains(",owner\t") && line.contains("\tcreate") && line.ends_with("success");
+        let created = |line: &str| {
+            line.contains(",owner\t") && line.contains("\tcreate") && line.contains("\tsuccess\t")
+        };
         assert!(found.lines().any(created), "{layout}: {found}");
         let verdict = audit_command(&["verify"], &folder);
         let coverage = |name: &str| verdict.lines().find(|line| line.contains(&format!("{name} covers 20")));

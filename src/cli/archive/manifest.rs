@@ -128,7 +128,7 @@ pub struct Manifest {
     version: u32,
     /// What wrote it: program and version.
     pub by: String,
-    /// When its newest part was written, RFC 3339 in UTC.
+    /// When the last run of `backup` began to read the server's files, RFC 3339 in UTC.
     pub made: String,
     /// Whose data it is.
     pub source: Source,

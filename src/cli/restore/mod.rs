@@ -6,7 +6,10 @@
 //! * Existing data is never overwritten; with `--force` it is moved aside.
 //! * Ends with 0 when everything was restored, with 1 when not, with 2 for a wrong usage.
 
+mod directory;
+mod older;
 mod point;
+mod sequence;
 mod subtree;
 mod whole;
 
@@ -15,8 +18,9 @@ use super::directories::DataArgs;
 use super::doctor::link::LinkArgs;
 use super::fault::Fault;
 use super::progress::Progress;
+use crate::limits::RESTORE_SEQUENCE_STEPS;
 use crate::os::disk::RealDisk;
-use crate::types::java::java_iso8601;
+use crate::types::java::rfc3339;
 use clap::Args;
 use point::At;
 use std::path::PathBuf;
@@ -24,18 +28,31 @@ use std::path::PathBuf;
 /// Exit code of a restore that did not come to its end.
 const FAILED: i32 = 1;
 
+const EXAMPLES: &str = "\
+Examples:
+  oxkeeper restore --from /backup/zk --at 2026-11-20T08:14:32Z --config /etc/oxkeeper/zoo.cfg --force
+  oxkeeper restore --from /backup/zk --before 0x100000a1b --subtree /hbase/table --server zk1:2181
+  oxkeeper restore --accept-older --config /etc/oxkeeper/zoo.cfg";
+
 /// Restore a data directory to a point in time, or a subtree into a running ensemble
 ///
 /// Stop the server first. All members of an ensemble are restored from the same archive to the same point; the page
 /// backup.md has the steps. With --subtree nothing is stopped: znodes are created through a client.
 #[derive(Debug, Clone, Args)]
+#[command(after_help = EXAMPLES)]
 pub struct RestoreArgs {
     /// The archive: the directory or tar file of oxkeeper backup
-    #[arg(long, value_name = "ARCHIVE")]
-    pub from: PathBuf,
+    #[arg(long, value_name = "ARCHIVE", required_unless_present = "accept_older")]
+    pub from: Option<PathBuf>,
+    /// Accept the older snapshot that another tool has put into version-2; run it on every member
+    #[arg(long, conflicts_with_all = ["from", "at", "before", "subtree", "force", "myid"])]
+    accept_older: bool,
     /// The point: a zxid (0x...), a time (2026-11-20T08:14:32Z), or end
     #[arg(long, value_name = "POINT", default_value = "end")]
     at: At,
+    /// The point just before this transaction, to undo it
+    #[arg(long, value_name = "ZXID", value_parser = point::before, conflicts_with = "at")]
+    before: Option<At>,
     /// Where to.
     #[command(flatten)]
     data: DataArgs,
@@ -57,6 +74,9 @@ pub struct RestoreArgs {
     /// Set data and ACLs of znodes that exist with others, instead of leaving them as they are
     #[arg(long, requires = "subtree")]
     overwrite: bool,
+    /// Create and delete at most this many znodes to advance the counters of sequential znodes
+    #[arg(long, value_name = "N", requires = "subtree", default_value_t = RESTORE_SEQUENCE_STEPS)]
+    sequence_steps: u64,
     /// Only say what would be done
     #[arg(long)]
     dry_run: bool,
@@ -79,7 +99,10 @@ pub fn run(args: &RestoreArgs) -> i32 {
 
 /// True if everything was restored.
 fn restore(args: &RestoreArgs) -> Result<bool, Fault> {
-    if args.from.as_os_str() == "-" {
+    let Some(from) = &args.from else {
+        return older::accept(args).map(|()| true);
+    };
+    if from.as_os_str() == "-" {
         let cure = "keep the stream in a file, or unpack it with tar -x into a directory, and name that";
         return Err(Fault::Usage(format!(
             "an archive is verified before anything is written from it: {cure}"
@@ -91,11 +114,11 @@ fn restore(args: &RestoreArgs) -> Result<bool, Fault> {
         ));
     }
     let disk = RealDisk::new();
-    let archive = open(&disk, &args.from)?;
+    let archive = open(&disk, from)?;
     let mut progress = Progress::on_terminal();
     verify::verify(&archive, &mut Pace::new(None), &mut progress)?;
-    let point = point::find(&archive, args.at)?;
-    let when = point.time.map(|t| format!(", {} UTC", java_iso8601(t))).unwrap_or_default();
+    let point = point::find(&archive, args.before.unwrap_or(args.at))?;
+    let when = point.time.map(|t| format!(", {}", rfc3339(t))).unwrap_or_default();
     println!("the point is {}{when}", point.zxid);
     match &args.subtree {
         Some(subtree) => subtree::restore(args, subtree, &archive, &point, &mut progress),

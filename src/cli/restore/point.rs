@@ -4,22 +4,28 @@
 //!
 //! * A point is reached exactly or refused: from a snapshot that holds nothing of what came later, by
 //!   transactions without a gap.
+//! * A time is refused if the archive may lack transactions that happened before it: after the last run of the backup,
+//!   and in a gap between two logs.
 
 use super::super::archive::Archive;
-use super::super::archive::manifest::{LogMember, SnapshotMember, zxid};
+use super::super::archive::manifest::{LogMember, Manifest, SnapshotMember, zxid};
 use super::super::archive::verify::log_file;
 use super::super::archive::walk::walk;
-use super::super::fault::Fault;
+use super::super::fault::{Fault, plain};
 use crate::disk::Disk;
 use crate::storage::StorageError;
 use crate::storage::log::follows;
 use crate::txn::{self, TxnDigest};
 use crate::types::Zxid;
-use crate::types::java::java_iso8601;
+use crate::types::java::rfc3339;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::str::FromStr;
 use tz::UtcDateTime;
+
+const BRING_UP_TO_DATE: &str = "While the server's logs exist, bring the backup up to date with oxkeeper backup --config \
+    ZOO_CFG --to DIR (the directory of this backup, or a new one with --all) and try again. To restore the newest state \
+    that the backup has, give --at end";
 
 /// What was asked for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,6 +54,14 @@ impl FromStr for At {
                 .to_owned()
         })
     }
+}
+
+/// Parses the value of `--before`: the point just before a transaction.
+pub fn before(text: &str) -> Result<At, &'static str> {
+    let zxid =
+        zxid(text).filter(|zxid| *zxid > Zxid::ZERO).ok_or("give the zxid of a transaction (0x100000a1b)")?;
+    // Before the first transaction of an epoch this is the epoch's start, which `find` resolves to the previous one's end.
+    Ok(At::Zxid(Zxid(zxid.0 - 1)))
 }
 
 /// `2026-11-20T08:14:32[.123](Z|±hh:mm)`, in ms since 1970.
@@ -118,7 +132,7 @@ pub fn find<D: Disk>(archive: &Archive<D>, at: At) -> Result<Point<'_>, Fault> {
         At::End => m.last(),
         At::Zxid(zxid) if zxid > m.last() => {
             return Err(Fault::Refused(format!(
-                "{zxid} is not in the archive, which ends with {}",
+                "{zxid} is not in the archive, which ends with {}. {BRING_UP_TO_DATE}",
                 m.last()
             )));
         }
@@ -200,7 +214,56 @@ fn no_snapshot(snapshots: &[SnapshotMember], target: Zxid) -> Fault {
 
 /// The last transaction before the first that is later than `time`.
 fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Fault> {
+    let manifest = &archive.manifest;
+    check_covered(manifest, time)?;
+    let (last, next) = neighbours(archive, time)?;
+    let Some(last) = last else {
+        let first = manifest.logs.first().map(|l| rfc3339(l.first_time));
+        let first = first.map_or("it has no transactions".to_owned(), |t| format!("its first one is of {t}"));
+        return Err(Fault::Refused(format!(
+            "no transaction of the archive is so old: {first}; choose a later time, or give --at end"
+        )));
+    };
+    let resumes_at = match next {
+        Some(next) if follows(last, next) => return Ok(last),
+        Some(next) => next,
+        // The archive ends with a snapshot, which does not say when its transactions happened.
+        None if manifest.last() > last => manifest.last(),
+        None => {
+            println!(
+                "note: the backup was updated at {} and has no transaction after this point. If its member was stopped \
+                 or cut off then, later writes are missing",
+                plain(&manifest.made)
+            );
+            return Ok(last);
+        }
+    };
+    Err(Fault::Refused(format!(
+        "the state at {} is not known: the archive lacks the transactions between {last} and {resumes_at}. Give --at \
+         {last} for the last state before that gap, or choose a later point",
+        rfc3339(time)
+    )))
+}
+
+/// Refuses a time after both the last run of the backup and its last transaction.
+fn check_covered(manifest: &Manifest, wanted: i64) -> Result<(), Fault> {
+    let logged = manifest.logs.iter().map(|l| l.latest_time).max();
+    let end = time(&manifest.made).max(logged);
+    if end.is_some_and(|end| wanted <= end) {
+        return Ok(());
+    }
+    Err(Fault::Refused(format!(
+        "{} is after the end of the backup, which ends at {} with {}; nothing was changed. {BRING_UP_TO_DATE}",
+        rfc3339(wanted),
+        end.map_or_else(|| plain(&manifest.made), rfc3339),
+        manifest.last()
+    )))
+}
+
+/// The first transaction that is later than `time`, preceded by the one before it in the archive.
+fn neighbours<D: Disk>(archive: &Archive<D>, time: i64) -> Result<(Option<Zxid>, Option<Zxid>), Fault> {
     let mut last = None;
+    let mut next = None;
     for l in &archive.manifest.logs {
         if l.latest_time <= time {
             last = Some(l.last.0);
@@ -213,6 +276,7 @@ fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Fault> 
                 StorageError::damage(Path::new(&name), e.offset, Some(e.zxid), why.to_string())
             })?;
             if record.header.time > time {
+                next = Some(e.zxid);
                 return Ok(ControlFlow::Break(()));
             }
             last = Some(e.zxid);
@@ -220,12 +284,7 @@ fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Fault> 
         })?;
         break;
     }
-    last.ok_or_else(|| {
-        let first = archive.manifest.logs.first().map(|l| java_iso8601(l.first_time));
-        let first =
-            first.map_or("it has no transactions".to_owned(), |t| format!("its first one is of {t} UTC"));
-        Fault::Refused(format!("no transaction of the archive is so old: {first}; choose a later time"))
-    })
+    Ok((last, next))
 }
 
 #[cfg(test)]

@@ -2,13 +2,14 @@
 //!
 //! # Invariants
 //!
-//! * Nothing is ever deleted; a znode that exists with other contents is changed only with `--overwrite`, and
+//! * No existing znode is deleted; a znode that exists with other contents is changed only with `--overwrite`, and
 //!   only at the version that was compared.
 //! * Parents come before children; a multi that fails did nothing. A second run goes on where the first ended.
 //! * Ephemeral znodes are left out, and so is `/zookeeper` unless a path in it is asked for.
 
 use super::RestoreArgs;
 use super::point::Point;
+use super::sequence::{Advance, Counter};
 use crate::cli::archive::Archive;
 use crate::cli::archive::verify::{log_file, snapshot_file};
 use crate::cli::doctor::link;
@@ -56,18 +57,14 @@ pub fn restore<D: Disk>(
     let session = link::connect(&args.link, &args.property, &server)?;
     let mut run =
         Run { session: &session, args, batch: Vec::new(), bytes: 0, acls: Vec::new(), done: Done::default() };
-    let result = run.everything(&tree, subtree, target, progress);
+    let result = run.everything(&tree, subtree, target, progress).and_then(|counters| {
+        run.done.print(args.dry_run);
+        Advance { session: &session, steps_left: args.sequence_steps, dry_run: args.dry_run }
+            .all(counters, progress)
+    });
+    let conflicts = run.done.conflicts;
     session.close();
-    result?;
-    let Done { created, set, acls, same, ephemerals, conflicts } = run.done;
-    let would = if args.dry_run { "would be " } else { "" };
-    println!(
-        "{would}created {created}, set {set}, ACLs set {acls}, already the same {same}, ephemeral and left out {ephemerals}"
-    );
-    if conflicts > 0 {
-        println!("{conflicts} exist with other data or ACL and were left as they are; --overwrite sets them");
-    }
-    Ok(conflicts == 0)
+    Ok(result? && conflicts == 0)
 }
 
 /// A subtree and its ancestors.
@@ -100,6 +97,21 @@ struct Done {
     conflicts: u64,
 }
 
+impl Done {
+    fn print(&self, dry_run: bool) {
+        let Done { created, set, acls, same, ephemerals, conflicts } = self;
+        let would = if dry_run { "would be " } else { "" };
+        println!(
+            "{would}created {created}, set {set}, ACLs set {acls}, already the same {same}, ephemeral and left out {ephemerals}"
+        );
+        if *conflicts > 0 {
+            println!(
+                "{conflicts} exist with other data or ACL and were left as they are; --overwrite sets them"
+            );
+        }
+    }
+}
+
 /// A znode to restore: its new path and what it was.
 struct Item<'t> {
     path: String,
@@ -120,14 +132,16 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn everything(
+    /// Restores the znodes, and returns those whose sequence counters may have to be advanced.
+    fn everything<'t>(
         &mut self,
-        tree: &Tree,
+        tree: &'t Tree,
         from: &str,
         to: &str,
         progress: &mut Progress,
-    ) -> Result<(), Fault> {
+    ) -> Result<Vec<Counter<'t>>, Fault> {
         self.parent(to)?;
+        let mut counters = Vec::new();
         let (mut todo, mut items, mut seen) = (vec![from.to_owned()], Vec::new(), 0);
         while let Some(path) = todo.pop() {
             let Some(node) = tree.get(&path) else { continue };
@@ -142,7 +156,9 @@ impl Run<'_> {
                 self.done.ephemerals += 1;
                 continue;
             }
-            items.push(Item { path: moved(&path, from, to), node });
+            let path = moved(&path, from, to);
+            counters.extend(Counter::of(&path, node));
+            items.push(Item { path, node });
             if items.len() == WALK_AHEAD {
                 self.some(&items)?;
                 items.clear();
@@ -151,7 +167,8 @@ impl Run<'_> {
             progress.count(seen, "znodes");
         }
         self.some(&items)?;
-        self.flush()
+        self.flush()?;
+        Ok(counters)
     }
 
     /// The target's parent must be there.

@@ -8,6 +8,7 @@
 //! * Durable marks of the old history go aside with it.
 
 use super::RestoreArgs;
+use super::directory::{give_to_owner, move_records_aside, next_epoch, unused_suffix, write_epochs};
 use super::point::Point;
 use crate::cli::archive::Archive;
 use crate::cli::archive::checksum::{NewFile, Pace, Sums, copy};
@@ -20,7 +21,7 @@ use crate::storage::names::Dirs;
 use crate::storage::recover::lock_dirs;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, chown};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 /// The folder that is written.
@@ -61,7 +62,7 @@ pub fn restore(
             disk.replace(&path, text.as_bytes()).map_err(|e| Fault::io("cannot write", &path, &e))?;
     }
     let aside = exchange(&dirs)?;
-    own(&dirs)?;
+    give_to_owner(&dirs)?;
     say("restored", &dirs, point, epochs, args.myid);
     if held.is_some() {
         println!("what was there is now {}", dirs.data().join(aside).display());
@@ -124,29 +125,10 @@ fn epochs(
     point: &Point<'_>,
     dirs: &Dirs,
 ) -> Result<Option<u32>, Fault> {
-    let kept = |name: &str| {
-        let text = fs::read_to_string(dirs.snap().join(name)).ok()?;
-        text.lines().next()?.trim().parse::<u32>().ok()
-    };
     let source = &archive.manifest.source;
     let logged = Some(archive.manifest.last().epoch()).filter(|e| *e > 0);
     let at = Some(point.zxid.epoch()).filter(|e| *e > 0);
-    let known = [
-        source.current_epoch,
-        source.accepted_epoch,
-        args.epoch,
-        kept("currentEpoch"),
-        kept("acceptedEpoch"),
-        logged,
-        at,
-    ];
-    match known.into_iter().flatten().max() {
-        None => Ok(None),
-        Some(epoch) => match epoch.checked_add(1) {
-            Some(next) => Ok(Some(next)),
-            None => Err(Fault::Refused(format!("there is no epoch above {epoch}"))),
-        },
-    }
+    next_epoch(dirs, [source.current_epoch, source.accepted_epoch, args.epoch, logged, at])
 }
 
 fn make(dir: &Path) -> Result<(), Fault> {
@@ -178,11 +160,7 @@ fn write(
         put(disk, archive, &l.file, len, &log, progress)?;
     }
     if let Some(epoch) = epochs {
-        for name in ["acceptedEpoch", "currentEpoch"] {
-            let path = snap.join(name);
-            let written = disk.replace(&path, epoch.to_string().as_bytes());
-            let _durable = written.map_err(|e| Fault::io("cannot write", &path, &e))?;
-        }
+        write_epochs(disk, &snap, epoch)?;
     }
     for dir in [snap.as_path(), &log, dirs.data(), dirs.data_log()] {
         let _names = disk.sync_dir(dir).map_err(|e| Fault::io("cannot sync", dir, &e))?;
@@ -222,16 +200,8 @@ fn put(
 /// Puts the new folders into the place of the old ones, snapshots first: until the logs follow, the old logs
 /// still lead to the old end. Returns the name that the old folders have now.
 fn exchange(dirs: &Dirs) -> Result<String, Fault> {
-    let aside = free(dirs);
-    for mark in ["mark.0", "mark.1"].map(|m| dirs.own().join(m)) {
-        if mark.exists() {
-            let to = mark.with_extension(format!(
-                "{}.{aside}",
-                mark.extension().unwrap_or_default().to_string_lossy()
-            ));
-            fs::rename(&mark, &to).map_err(|e| Fault::io("cannot move", &mark, &e))?;
-        }
-    }
+    let aside = unused_suffix(dirs);
+    move_records_aside(dirs, &aside)?;
     let mut folders = vec![dirs.data()];
     if dirs.are_separate() {
         folders.push(dirs.data_log());
@@ -268,43 +238,4 @@ fn swap(staging: &Path, real: &Path) -> std::io::Result<()> {
         }
         other => other.map_err(std::io::Error::from),
     }
-}
-
-/// A name for what was there that nothing has yet.
-fn free(dirs: &Dirs) -> String {
-    let taken = |name: &str| {
-        [dirs.data(), dirs.data_log()].iter().any(|d| d.join(format!("version-2.{name}")).exists())
-            || dirs.own().join(format!("mark.0.{name}")).exists()
-            || dirs.own().join(format!("mark.1.{name}")).exists()
-    };
-    let mut n = 1u32;
-    while taken(&format!("before-restore-{n}")) {
-        n += 1;
-    }
-    format!("before-restore-{n}")
-}
-
-/// Gives what root wrote to whom the data directory belongs to.
-fn own(dirs: &Dirs) -> Result<(), Fault> {
-    if !rustix::process::geteuid().is_root() {
-        return Ok(());
-    }
-    for (folder, inside) in
-        [(dirs.data(), dirs.snap()), (dirs.data_log(), dirs.log()), (dirs.data_log(), dirs.own())]
-    {
-        let owner = fs::metadata(folder).map_err(|e| Fault::io("cannot look at", folder, &e))?;
-        let give = |path: &Path| {
-            chown(path, Some(owner.uid()), Some(owner.gid()))
-                .map_err(|e| Fault::io("cannot give away", path, &e))
-        };
-        for entry in fs::read_dir(&inside).map_err(|e| Fault::io("cannot list", &inside, &e))? {
-            give(&entry.map_err(|e| Fault::io("cannot list", &inside, &e))?.path())?;
-        }
-        give(&inside)?;
-        let myid = folder.join("myid");
-        if myid.exists() {
-            give(&myid)?;
-        }
-    }
-    Ok(())
 }

@@ -81,7 +81,7 @@ fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)>
         (
             own.relearning.get(),
             "this member has no data that it may trust",
-            "see whether a majority of the others serves",
+            "see whether a majority of the others serves; if all were given an older snapshot, see oxkeeper restore --accept-older",
         ),
         (own.disk_stalled.get(), "the disk does not answer", "check the devices of dataDir and dataLogDir"),
         (

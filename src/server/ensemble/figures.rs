@@ -24,6 +24,10 @@ use crate::zab::sites::SiteStatus;
 /// How often the log is reminded of a stalled disk.
 const STALL_REMINDER: Duration = Duration::from_secs(30);
 
+/// How long a member that cannot vote looks for a leader before it reports that its repair makes no progress, and how
+/// often it repeats that.
+const REPAIR_REMINDER: Duration = Duration::from_secs(60);
+
 /// A disk that does not answer.
 struct Stall {
     noticed: Instant,
@@ -44,6 +48,8 @@ pub struct Figures {
     committed: Zxid,
     /// There are no data here that may be trusted.
     relearns: bool,
+    /// When the log was last told that no leader is there for the repair.
+    repair_reminded: Option<Instant>,
     stall: Option<Stall>,
 }
 
@@ -53,7 +59,17 @@ impl Figures {
         metrics.looking_count.inc();
         let (away, looking) = (Some(now), Some(now));
         let (role, committed) = (ServerRole::Looking, Zxid::ZERO);
-        Figures { metrics, role, away, looking, syncing: None, committed, relearns: false, stall: None }
+        Figures {
+            metrics,
+            role,
+            away,
+            looking,
+            syncing: None,
+            committed,
+            relearns: false,
+            repair_reminded: None,
+            stall: None,
+        }
     }
 
     /// The role changed, or its service began.
@@ -137,6 +153,13 @@ impl Figures {
 
     /// Does the member learn everything anew? True: it just did.
     pub fn relearns(&mut self, relearns: bool) -> bool {
+        if relearns && self.take_repair_reminder(clock::mono()) {
+            warn!(
+                "this member is not being repaired: it has no data that it may trust, and the other members have elected \
+                 no leader. Start those that are down. If all members refused their files at the start because an older \
+                 snapshot was put into version-2, stop them and run oxkeeper restore --accept-older on each"
+            );
+        }
         if relearns == self.relearns {
             return false;
         }
@@ -146,6 +169,16 @@ impl Figures {
             info!("everything is learned anew from the leader: this member votes and counts again");
         }
         !relearns
+    }
+
+    /// Whether the search for a leader has lasted for another [`REPAIR_REMINDER`].
+    fn take_repair_reminder(&mut self, now: Instant) -> bool {
+        let Some(looking) = self.looking else { return false };
+        let is_due = now.since(self.repair_reminded.map_or(looking, |at| at.max(looking))) >= REPAIR_REMINDER;
+        if is_due {
+            self.repair_reminded = Some(now);
+        }
+        is_due
     }
 
     /// Reports a disk that does not answer, for as long as that lasts.
@@ -203,6 +236,16 @@ mod tests {
 
     fn change(role: ServerRole, serving: bool) -> RoleChange {
         RoleChange { role, leader: Some(ServerId(1)), epoch: 1, serving, why: String::new() }
+    }
+
+    #[test]
+    fn a_repair_without_a_leader_is_reported_once_a_minute() {
+        let at = |seconds: u64| Instant::from_millis(seconds * 1000);
+        let mut figures = Figures::new(Arc::new(Metrics::default()), at(0));
+        let due = [59, 60, 119, 120].map(|seconds| figures.take_repair_reminder(at(seconds)));
+        assert_eq!(due, [false, true, false, true]);
+        figures.role(&change(ServerRole::Follower, false), at(130));
+        assert!(!figures.take_repair_reminder(at(500)), "a leader is sending its snapshot");
     }
 
     #[test]

@@ -406,9 +406,9 @@ fn log_progress(progress: Progress) {
 fn report_damage(damage: &StorageError) {
     error!("{damage}");
     error!(
-        "this member repairs itself: it does not vote, and waits for a leader that a majority of the others follows; \
-         then its files are set aside as version-2.damaged-*, and it learns everything anew. Until then nothing is \
-         changed"
+        "this member does not vote. If a majority of the voters is intact, it waits for their leader, moves its files to \
+         version-2.damaged-* and synchronizes from scratch. If a majority logs such an error, no leader is elected and \
+         waiting does not help: apply the remedy above. Until then nothing is changed"
     );
 }
 

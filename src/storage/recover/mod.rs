@@ -9,10 +9,12 @@
 //! * Nothing that a mark calls durable, or a damaged snapshot held, is missing from what is handed on.
 
 mod check;
+mod older;
 mod repair;
 mod replay;
 
 pub use check::{check_dirs, foresee, lock_dirs};
+pub use older::{OlderState, find_older_state, history_records};
 
 use super::error::{Notice, Result, StorageError, Trouble};
 use super::install::discard;
@@ -175,8 +177,19 @@ pub(super) fn examine_and_index<D: Disk, L: Loader>(
     loader: &mut L,
     index: &LogIndex,
 ) -> Result<Examined> {
+    examine_against(disk, dirs, rules, loader, index, Marks::load(disk, dirs))
+}
+
+/// Judges the files by the given marks, whichever are on disk.
+fn examine_against<D: Disk, L: Loader>(
+    disk: &D,
+    dirs: &Dirs,
+    rules: &Rules,
+    loader: &mut L,
+    index: &LogIndex,
+    mut marks: Option<MarkSet>,
+) -> Result<Examined> {
     let mut notices = Vec::new();
-    let mut marks = Marks::load(disk, dirs);
     let installed = installed(disk, dirs, marks.as_ref())?;
     let mut found = load_snapshot(disk, dirs, installed, loader, &mut notices)?;
     let mut logs = names::logs(disk, &dirs.log())?;
@@ -365,7 +378,13 @@ fn check_reach(dirs: &Dirs, found: &Found, replay: &replay::Replay, marks: Optio
     }
     let counts = replay.marks_count && !mutant::on("damage-cut");
     if let Some(m) = marks.filter(|m| counts && m.floor > last) {
-        let what = format!("history was durable up to {}, but snapshots and logs reach only {last}", m.floor);
+        let mut what =
+            format!("history was durable up to {}, but snapshots and logs reach only {last}", m.floor);
+        if replay.segments.is_empty() {
+            what.push_str(
+                ": version-2 has an older snapshot and no transaction log, as after a restore by a tool for ZooKeeper",
+            );
+        }
         return Err(StorageError::damage(&dirs.log(), 0, last.next(), what).cured_by(marked_cure(dirs)));
     }
     Ok(())
@@ -405,10 +424,16 @@ fn stands<D: Disk>(disk: &D, logs: &[LogFile], zxid: Zxid) -> Result<bool> {
 
 /// The cure where marks contradict the files.
 pub(crate) fn marked_cure(dirs: &Dirs) -> String {
+    let log_dir = if dirs.are_separate() {
+        format!(" --data-log-dir {}", dirs.data_log().display())
+    } else {
+        String::new()
+    };
     format!(
-        "restore the data directory from another member or a backup; if an older copy was put there on purpose, \
-         remove {} and start again; nothing was changed",
-        dirs.own().display()
+        "restore the data directory from another member or a backup; if an older state was put there on purpose, \
+         stop all members, run oxkeeper restore --accept-older --data-dir {}{log_dir} on each, and start them again; \
+         nothing was changed",
+        dirs.data().display()
     )
 }
 

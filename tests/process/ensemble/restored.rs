@@ -5,14 +5,19 @@
 //! * The oracle is the tree as a client saw it at the point, stats and ACLs included.
 
 use std::collections::BTreeMap;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
 use oxkeeper::cli::walking::{Ask, Walk};
 use oxkeeper::client::{Blocking, ClientConfig, Op};
+use oxkeeper::proto::ConnectRequest;
 use oxkeeper::types::{Acl, CreateMode, Id, Stat};
 
+use super::second_site::wait_until;
 use super::turn;
+use crate::harness::group::SETTLE;
 use crate::harness::state::State;
 use crate::harness::{Group, Plan};
 use crate::support::dirs::Dir;
@@ -94,6 +99,8 @@ struct Lost {
     point: String,
     seen: Seen,
     epoch: i64,
+    /// The last zxid that clients have seen.
+    last: i64,
 }
 
 /// Loads, backs up online, goes on beyond the point, and loses every disk but a copy of the third.
@@ -116,7 +123,7 @@ fn lose(group: &mut Group, backup: &Path, kept: &Path) -> Lost {
     let seen = look(&addresses[1]);
     let zxid = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
     work(&zk, 200..260);
-    group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    let last = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
     take();
     for id in group.ids() {
         group.member(id).kill();
@@ -125,7 +132,7 @@ fn lose(group: &mut Group, backup: &Path, kept: &Path) -> Lost {
     for id in [1, 2] {
         std::fs::remove_dir_all(group.member(id).data_dir()).expect("destroyed");
     }
-    Lost { point: format!("0x{zxid:x}"), seen, epoch: zxid >> 32 }
+    Lost { point: format!("0x{zxid:x}"), seen, epoch: zxid >> 32, last }
 }
 
 /// Steps 2 to 5 of that page.
@@ -151,6 +158,113 @@ fn restore(group: &mut Group, backup: &Path, lost: &Lost) {
     }
 }
 
+/// Whether a member answers a client that has seen `zxid`. Its session is unknown, so the attempt logs no transaction.
+fn answers(address: &str, zxid: i64) -> bool {
+    let request = ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen: zxid,
+        timeout: 10_000,
+        session_id: 1,
+        password: vec![0; 16],
+        read_only: None,
+    };
+    let mut frame = Vec::new();
+    request.encode(&mut frame);
+    let mut stream = TcpStream::connect(address).expect("connected");
+    stream.set_read_timeout(Some(SETTLE)).expect("set");
+    stream.write_all(&frame).expect("sent");
+    stream.read_exact(&mut [0; 4]).is_ok()
+}
+
+/// Every member deals with the clients of the history that was given up, and still refuses a zxid that it may yet receive.
+fn assert_old_clients_get_an_answer(group: &mut Group, seen: i64) {
+    let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
+    let ahead = group.member(leader).zxid().expect("a zxid") + 1_000_000;
+    for address in group.addresses() {
+        assert!(answers(&address, seen), "{address}");
+        assert!(!answers(&address, ahead), "{address}");
+    }
+}
+
+/// What a restore tool for ZooKeeper does to a stopped member.
+fn plant(data: &Path, snapshot: &Path) {
+    let folder = data.join("version-2");
+    std::fs::remove_dir_all(&folder).expect("removed");
+    std::fs::create_dir(&folder).expect("made");
+    std::fs::copy(snapshot, folder.join(snapshot.file_name().expect("a name"))).expect("copied");
+}
+
+#[test]
+fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
+    let _turn = turn();
+    let lines = vec!["preAllocSize=64".to_owned(), "snapCount=20".to_owned()];
+    let mut group =
+        Group::start(&Plan { lines, ..Plan::of(&[Kind::Oxkeeper; 3]) }).unwrap_or_else(|why| panic!("{why}"));
+    let zk = connect(&group.addresses()[0]);
+    let create = |path: &str| {
+        zk.wait(zk.client().create(path, None, &[Acl::open()], CreateMode::Persistent)).expect("created");
+    };
+    create("/kept");
+    let home = Dir::new("planted");
+    let snapshot = copy_of_next_snapshot(&mut group, home.path(), &zk);
+    create("/given-up");
+    let seen = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    let accept = |group: &mut Group, id: u64, more: &[&str]| {
+        well(&[&["restore", "--accept-older", "--config", text(&group.member(id).config())], more].concat())
+    };
+    for id in group.ids() {
+        group.member(id).stop();
+        assert!(
+            accept(&mut group, id, &[]).contains("nothing was changed"),
+            "an intact member is left alone"
+        );
+        plant(group.member(id).data_dir(), &snapshot);
+        assert!(accept(&mut group, id, &["--dry-run"]).contains("would accept"));
+    }
+
+    group.ids().into_iter().for_each(|id| group.launch(id).unwrap_or_else(|why| panic!("{why}")));
+    for id in group.ids() {
+        wait_until(&mut group, "the cause and the remedy are logged", |group| {
+            let log = group.member(id).log();
+            log.contains("has an older snapshot") && log.contains("oxkeeper restore --accept-older")
+        });
+        assert_eq!(group.member(id).mode(), None);
+    }
+    for id in group.ids() {
+        group.member(id).stop();
+        assert!(accept(&mut group, id, &[]).contains("accepted the state"));
+    }
+
+    group.ids().into_iter().for_each(|id| group.launch(id).unwrap_or_else(|why| panic!("{why}")));
+    group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    assert_old_clients_get_an_answer(&mut group, seen);
+    for address in group.addresses() {
+        assert_eq!(look(&address).into_keys().collect::<Vec<_>>(), ["/", "/kept"], "{address}");
+    }
+    let level = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    assert!(level >> 32 > seen >> 32, "no zxid is used twice: 0x{level:x}");
+}
+
+/// Writes to `/kept` until the first member has a snapshot with that znode, and copies the snapshot into `to`.
+fn copy_of_next_snapshot(group: &mut Group, to: &Path, zk: &Blocking) -> std::path::PathBuf {
+    let created = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    let folder = group.member(1).data_dir().join("version-2");
+    let newest = || {
+        let snapshots = oxkeeper::storage::names::snapshots(&oxkeeper::os::disk::RealDisk::new(), &folder);
+        snapshots.expect("listed").into_iter().find(|snapshot| snapshot.zxid.0 >= created)
+    };
+    wait_until(group, "a snapshot", |_| {
+        for _ in 0..10 {
+            zk.wait(zk.client().set("/kept", None, -1)).expect("set");
+        }
+        newest().is_some()
+    });
+    let snapshot = newest().expect("a snapshot").path;
+    let copy = to.join(snapshot.file_name().expect("a name"));
+    std::fs::copy(&snapshot, &copy).expect("copied");
+    copy
+}
+
 #[test]
 fn ensemble_is_restored_from_a_backup_after_all_disks_were_lost() {
     let _turn = turn();
@@ -167,6 +281,7 @@ fn ensemble_is_restored_from_a_backup_after_all_disks_were_lost() {
         group.launch(id).unwrap_or_else(|why| panic!("{why}"));
     }
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    assert_old_clients_get_an_answer(&mut group, lost.last);
     for address in group.addresses() {
         assert_eq!(look(&address), lost.seen, "{address}");
     }

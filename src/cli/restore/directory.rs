@@ -1,0 +1,90 @@
+//! The steps that every restore of a data directory needs: a new epoch, no records of the old history, the right owner.
+
+use crate::cli::fault::Fault;
+use crate::disk::Disk as _;
+use crate::os::disk::RealDisk;
+use crate::storage::names::Dirs;
+use crate::storage::recover::history_records;
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, chown};
+use std::path::{Path, PathBuf};
+
+/// In the order in which they are written: the current epoch must never exceed the accepted one.
+const EPOCH_FILES: [&str; 2] = ["acceptedEpoch", "currentEpoch"];
+
+/// The epoch above those in `known` and in the directory's epoch files. A standalone server has none.
+pub fn next_epoch(dirs: &Dirs, known: impl IntoIterator<Item = Option<u32>>) -> Result<Option<u32>, Fault> {
+    let stored = EPOCH_FILES.map(|name| {
+        let text = fs::read_to_string(dirs.snap().join(name)).ok()?;
+        text.lines().next()?.trim().parse::<u32>().ok()
+    });
+    let Some(highest) = known.into_iter().chain(stored).flatten().max() else { return Ok(None) };
+    match highest.checked_add(1) {
+        Some(next) => Ok(Some(next)),
+        None => Err(Fault::Refused(format!("there is no epoch above {highest}"))),
+    }
+}
+
+/// Writes both epoch files into `folder`, durably.
+pub fn write_epochs(disk: &RealDisk, folder: &Path, epoch: u32) -> Result<(), Fault> {
+    for path in EPOCH_FILES.map(|name| folder.join(name)) {
+        let written = disk.replace(&path, epoch.to_string().as_bytes());
+        let _durable = written.map_err(|e| Fault::io("cannot write", &path, &e))?;
+    }
+    Ok(())
+}
+
+/// Renames the files that describe the old history, such as the durable marks, so that a start ignores them.
+pub fn move_records_aside(dirs: &Dirs, suffix: &str) -> Result<(), Fault> {
+    for record in history_records(dirs).into_iter().filter(|record| record.exists()) {
+        fs::rename(&record, with_suffix(&record, suffix))
+            .map_err(|e| Fault::io("cannot move", &record, &e))?;
+    }
+    let own = dirs.own();
+    fs::File::open(&own).and_then(|folder| folder.sync_all()).map_err(|e| Fault::io("cannot sync", &own, &e))
+}
+
+/// A suffix for what is moved aside that no earlier restore has used.
+pub fn unused_suffix(dirs: &Dirs) -> String {
+    let mut paths = history_records(dirs);
+    paths.extend([dirs.snap(), dirs.log()]);
+    let mut n = 1u32;
+    loop {
+        let suffix = format!("before-restore-{n}");
+        if !paths.iter().any(|path| with_suffix(path, &suffix).exists()) {
+            return suffix;
+        }
+        n += 1;
+    }
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(format!(".{suffix}"));
+    name.into()
+}
+
+/// Gives the files that root wrote to the owner of the data directory.
+pub fn give_to_owner(dirs: &Dirs) -> Result<(), Fault> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    for (folder, inside) in
+        [(dirs.data(), dirs.snap()), (dirs.data_log(), dirs.log()), (dirs.data_log(), dirs.own())]
+    {
+        let owner = fs::metadata(folder).map_err(|e| Fault::io("cannot look at", folder, &e))?;
+        let give = |path: &Path| {
+            chown(path, Some(owner.uid()), Some(owner.gid()))
+                .map_err(|e| Fault::io("cannot give away", path, &e))
+        };
+        for entry in fs::read_dir(&inside).map_err(|e| Fault::io("cannot list", &inside, &e))? {
+            give(&entry.map_err(|e| Fault::io("cannot list", &inside, &e))?.path())?;
+        }
+        give(&inside)?;
+        let myid = folder.join("myid");
+        if myid.exists() {
+            give(&myid)?;
+        }
+    }
+    Ok(())
+}
