@@ -1,7 +1,7 @@
 //! What a release offered stays: commands and their flags, configuration keys, metrics, four-letter words, places of
 //! the admin server, exit codes.
 //!
-//! `tests/data/released/offered.txt` has a line for each thing that a release offered. When a release is made,
+//! `tests/data/released/offered.txt` has a line for each thing that the releases 36c7ec9 and 6af762f offered. When a release is made,
 //! `OXKEEPER_RECORD_RELEASE=1 cargo test --lib released` adds what is new.
 //!
 //! # Invariants
@@ -25,6 +25,7 @@ const PAGES: &[&str] = &[
     "/console/sessions",
     "/console/watches",
     "/console/tree",
+    "/console/usage",
     "/console/style.css",
     "/console/script.js",
 ];
