@@ -20,7 +20,7 @@ use crate::audit::verify::{Report, verify};
 use crate::config::EXIT_BAD_CONFIG;
 pub use znode::ZnodeArgs;
 
-/// Look after audit files
+/// Verify and search audit files
 #[derive(Debug, Clone, Args)]
 pub struct AuditArgs {
     /// What to do.
@@ -31,7 +31,9 @@ pub struct AuditArgs {
 /// What can be done with audit files.
 #[derive(Debug, Clone, Subcommand)]
 pub enum AuditCommand {
-    /// Verify the hash chain of audit files: is a record changed, missing, or cut?
+    /// Verify the hash chain of audit files, to find changed or missing records
+    #[command(after_help = "Examples:
+  oxkeeper audit verify /var/log/oxkeeper")]
     Verify(VerifyArgs),
     /// Who did what to a znode: the newest records, the newest first
     Znode(ZnodeArgs),

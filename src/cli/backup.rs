@@ -32,13 +32,15 @@ use std::path::{Path, PathBuf};
 /// Exit code of a backup that is not complete.
 const FAILED: i32 = 1;
 
-/// Back up a server's data while it runs: snapshot and transaction log
+/// Back up a server's data while it runs
 ///
-/// Into a new directory: the newest snapshot and the log behind it. Into the directory of an earlier backup: the
-/// log since then. With --to - a tar stream on standard output. An archive holds data and password digests: keep it
-/// as safe as the server's own disk.
+/// A first backup copies the newest snapshot and the log after it. A backup into the same directory adds the log
+/// since then. An archive contains data and password digests, so protect it like the server's own disk.
 #[derive(Debug, Clone, Args)]
 #[command(args_conflicts_with_subcommands = true)]
+#[command(after_help = "Examples:
+  oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to /backup/zk
+  oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to - > zk.tar")]
 pub struct BackupArgs {
     #[command(subcommand)]
     what: Option<What>,
@@ -48,20 +50,22 @@ pub struct BackupArgs {
     /// Directory of the backup; - for a tar stream on standard output
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
-    /// In a first backup: every snapshot and log that is there, to go back to any point they reach
+    /// In a first backup, copy all snapshots and logs, to be able to restore earlier points
     #[arg(long)]
     all: bool,
-    /// In a further backup: the newest snapshot as well, which shortens a restore
+    /// In a later backup, copy the newest snapshot as well, which shortens a restore
     #[arg(long)]
     snapshot: bool,
-    /// MiB a second that are read at most; 0: as fast as it goes
+    /// Read at most this many MiB per second; 0 means no limit
     #[arg(long, value_name = "MIB", default_value_t = BACKUP_BYTES_PER_SECOND >> 20)]
     rate: u64,
 }
 
 #[derive(Debug, Clone, Subcommand)]
 enum What {
-    /// Read an archive whole: every checksum, every record, every znode
+    /// Verify every checksum, record and znode of an archive
+    #[command(after_help = "Examples:
+  oxkeeper backup verify /backup/zk")]
     Verify {
         /// Directory or tar file
         archive: PathBuf,

@@ -24,7 +24,7 @@ use crate::cli::output;
 use crate::config::jaas::{Jaas, LoginModule, Module};
 use crate::config::report::{KeyReport, Verdict};
 use crate::config::sources::IgnoredFlag;
-use crate::config::{EXIT_BAD_CONFIG, Findings, Loaded, Place, Severity, describe};
+use crate::config::{EXIT_BAD_CONFIG, Findings, Loaded, Place, Severity};
 use crate::kerberos::{keytab_of, use_krb5_conf};
 use crate::os::secrecy::exposed;
 use crate::server::lifecycle::preflight;
@@ -33,15 +33,17 @@ use ensemble::{Against, AgainstArgs};
 use super::certificates;
 use super::configuration::ConfigArgs;
 
-/// Check a configuration: what works, what has no meaning here, what is wrong
+/// Check a configuration, and compare it with the running ensemble
 ///
-/// Reads zoo.cfg, java.env beside it, JVMFLAGS and SERVER_JVMFLAGS, the dynamic
-/// configuration, the JAAS file, and the key stores and keytabs that they name, and tries the
-/// ports: run it as the user the server runs as, before it starts or while it runs. Ends with 0
-/// when a server would start, with 2 when not, and with 1 when it does not fit the ensemble of
-/// --against. With --help, all keys are listed.
+/// Reads zoo.cfg, java.env, JVMFLAGS and SERVER_JVMFLAGS, the dynamic configuration, the JAAS file, key stores and
+/// keytabs, and tries the ports. Run it as the service's user, before the server starts or while it runs. Exits
+/// with status 0 if a server would start, 2 if not, and 1 if the configuration does not fit the ensemble of
+/// --against. oxkeeper keys describes the keys.
 #[derive(Debug, Clone, Args)]
-#[command(after_long_help = describe::text())]
+#[command(after_help = "Examples:
+  oxkeeper check --config /etc/oxkeeper/zoo.cfg
+  oxkeeper check --config /etc/oxkeeper/zoo.cfg --against
+  oxkeeper check --config new.cfg --against zk1:2281,zk2:2281,zk3:2281 --adding 4")]
 pub struct CheckArgs {
     /// The configuration to check.
     #[command(flatten)]
@@ -52,7 +54,7 @@ pub struct CheckArgs {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
-    /// Print only the data directory and the log directory, a line each: for scripts, also where another key is wrong
+    /// Print only dataDir and dataLogDir, one per line, even if another key is wrong
     #[arg(long, conflicts_with_all = ["against", "json"])]
     pub directories: bool,
 }
@@ -63,6 +65,8 @@ pub fn run(args: &CheckArgs) -> i32 {
     if args.directories {
         return print_directories(&loaded);
     }
+    // The rehearsal discards the settings if it fails, but they still say how to reach the ensemble.
+    let connection = args.against.connection(loaded.settings.clone(), &args.config.property);
     rehearse(&mut loaded);
     ports::check(&mut loaded);
     addresses::check(&mut loaded);
@@ -70,7 +74,7 @@ pub fn run(args: &CheckArgs) -> i32 {
     kerberos::realms(&mut loaded);
     kerberos::members(&mut loaded);
     limits::check(&mut loaded);
-    let against = ensemble::run(&args.against, loaded.settings.as_ref());
+    let against = ensemble::run(&args.against, &connection, loaded.settings.as_ref());
     let report = Report { against, ..Report::new(loaded) };
     let out = &mut output::stdout();
     let written = match args.json {

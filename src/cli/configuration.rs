@@ -9,19 +9,53 @@ use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 use crate::config::{Files, Invocation, Loaded, Request, load};
 
 /// Where a server's configuration is.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone)]
 pub struct ConfigArgs {
-    /// zoo.cfg, or: port dataDir [tickTime [maxClientCnxns]]
-    #[arg(value_name = "ZOO_CFG", num_args = 1..=4, required = true)]
+    /// The path of zoo.cfg, or ZooKeeper's other form: port, dataDir, and optionally tickTime and maxClientCnxns.
     pub config: Vec<OsString>,
-    /// A system property, as of Java's command line; beats environment and zoo.cfg
-    #[arg(short = 'D', value_name = "NAME=VALUE")]
+    /// System properties as `NAME=VALUE`.
     pub property: Vec<String>,
+}
+
+/// [`ConfigArgs`] as it is typed: with `--config` like every other command, or with ZooKeeper's positional arguments.
+#[derive(Debug, Args)]
+struct Spellings {
+    /// The same as --config, or: port dataDir [tickTime [maxClientCnxns]]
+    #[arg(value_name = "ZOO_CFG", num_args = 1..=4, required_unless_present = "config")]
+    arguments: Vec<OsString>,
+    /// The server's zoo.cfg
+    #[arg(long, value_name = "ZOO_CFG", conflicts_with = "arguments")]
+    config: Option<OsString>,
+    /// Set a system property, as on Java's command line; overrides the environment and zoo.cfg
+    #[arg(short = 'D', value_name = "NAME=VALUE")]
+    property: Vec<String>,
+}
+
+impl Args for ConfigArgs {
+    fn augment_args(command: Command) -> Command {
+        Spellings::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Spellings::augment_args_for_update(command)
+    }
+}
+
+impl FromArgMatches for ConfigArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let Spellings { arguments, config, property } = Spellings::from_arg_matches(matches)?;
+        Ok(ConfigArgs { config: config.map_or(arguments, |file| vec![file]), property })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
 }
 
 impl ConfigArgs {

@@ -14,13 +14,13 @@ use std::path::PathBuf;
 /// Where the data is.
 #[derive(Debug, Clone, Default, Args)]
 pub struct DataArgs {
-    /// zoo.cfg of the server: its dataDir and dataLogDir are used
+    /// The server's zoo.cfg
     #[arg(long, value_name = "ZOO_CFG", conflicts_with = "data_dir")]
     pub config: Option<PathBuf>,
-    /// dataDir of the server
+    /// The server's dataDir
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// dataLogDir of the server, where it is another one
+    /// The server's dataLogDir, if it is a separate directory
     #[arg(long, value_name = "DIR", requires = "data_dir")]
     pub data_log_dir: Option<PathBuf>,
 }

@@ -20,18 +20,21 @@ const FAILED: i32 = 2;
 
 /// Show which parts of a tree are large
 ///
-/// Counts znodes and bytes of data of a running ensemble, a data directory (--config, --data-dir) or an archive. The largest
-/// znodes and the longest lists of children are shown as well: clients refuse such replies from jute.maxbuffer on. Ends
-/// with 0, with 1 when something has reached 80 % of it, with 2 when the tree could not be looked at.
+/// Counts the znodes and bytes of a running ensemble (--server, --live), a data directory (--config, --data-dir) or
+/// an archive, and lists the largest znodes and the longest lists of children. Exits with status 1 if one of them
+/// has reached 80 % of jute.maxbuffer, and with 2 if the tree cannot be read.
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper du --live --config /etc/oxkeeper/zoo.cfg
+  oxkeeper du /hbase --depth 1 --data-dir /var/lib/oxkeeper")]
 pub struct DuArgs {
-    /// Where to begin
+    /// The root of the subtree
     #[arg(default_value = "/")]
     path: String,
-    /// Levels of the tree that are shown
+    /// Number of levels to show
     #[arg(long, value_name = "LEVELS", default_value_t = 2)]
     depth: usize,
-    /// Rows of each table
+    /// Number of rows in each table
     #[arg(long, value_name = "ROWS", default_value_t = 20)]
     top: usize,
     /// jute.maxbuffer of clients and servers, bytes
@@ -40,8 +43,8 @@ pub struct DuArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
-    /// A system property, as of Java's command line (TLS, JAAS, names)
-    #[arg(short = 'D', value_name = "NAME=VALUE")]
+    /// Set a property of Java's client
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = super::connection::HEADING)]
     property: Vec<String>,
     /// Which tree.
     #[command(flatten)]

@@ -23,14 +23,16 @@ use super::configuration::OnDisk;
 
 /// Prepare the data directories of a new server
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper init --config /etc/oxkeeper/zoo.cfg --myid 1")]
 pub struct InitArgs {
-    /// zoo.cfg; by default $ZOOCFGDIR/$ZOOCFG, or conf/zoo.cfg
-    #[arg(long, value_name = "FILE")]
+    /// The server's zoo.cfg [default: $ZOOCFGDIR/$ZOOCFG, or conf/zoo.cfg]
+    #[arg(long = "config", alias = "configfile", value_name = "ZOO_CFG")]
     pub configfile: Option<PathBuf>,
-    /// Number of this server, written into myid (1 to 255)
+    /// Write this server's id into myid (1 to 255)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=i64::MAX as u64))]
     pub myid: Option<u64>,
-    /// Remove an existing database and start anew
+    /// Delete an existing database
     #[arg(long)]
     pub force: bool,
 }

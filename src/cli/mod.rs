@@ -19,6 +19,7 @@ pub mod backup;
 mod certificates;
 pub mod check;
 pub mod configuration;
+pub mod connection;
 pub mod container;
 pub mod diff;
 pub mod directories;
@@ -30,7 +31,9 @@ mod errors_page;
 pub mod fault;
 pub mod fsck;
 pub mod generate;
+mod help;
 pub mod init;
+pub mod keys;
 pub mod logging;
 pub mod point_in_time;
 pub mod progress;
@@ -51,7 +54,7 @@ pub mod walking;
 
 use std::path::Path;
 
-use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::types::version::LONG_VERSION;
 
@@ -59,7 +62,7 @@ use crate::types::version::LONG_VERSION;
 #[derive(Debug, Clone, Args)]
 #[command(disable_help_flag = true)]
 pub struct Raw {
-    /// Everything behind the command's name
+    /// The command's own options and arguments
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub words: Vec<String>,
 }
@@ -78,8 +81,14 @@ enum Command {
     Acl(Box<acl::AclArgs>),
     Audit(audit::AuditArgs),
     Backup(backup::BackupArgs),
-    Check(check::CheckArgs),
-    /// Run a server set up by environment variables, as the container image does
+    Check(Box<check::CheckArgs>),
+    /// Run a server that is configured by environment variables
+    ///
+    /// This is the entry point of the container image. It also accepts zkServer.sh start-foreground, zkServer.sh
+    /// status and zkCli.sh as arguments.
+    #[command(after_help = "Examples:
+  oxkeeper container
+  oxkeeper container zkServer.sh status")]
     Container(Raw),
     Diff(Box<diff::DiffArgs>),
     Doctor(Box<doctor::DoctorArgs>),
@@ -89,25 +98,43 @@ enum Command {
     #[command(hide = true)]
     Generate(generate::GenerateArgs),
     Init(init::InitArgs),
+    Keys(keys::KeysArgs),
     Promote(promote::PromoteArgs),
-    /// Remove old snapshots and logs: [dataLogDir] snapDir -n count, as zkCleanup.sh
+    /// Delete old snapshots and transaction logs
+    ///
+    /// Takes the arguments of zkCleanup.sh: dataLogDir [snapDir] -n COUNT. COUNT is the number of snapshots to
+    /// keep, at least 3.
+    #[command(after_help = "Examples:
+  oxkeeper purge /var/lib/oxkeeper -n 5")]
     Purge(Raw),
     Rescue(rescue::RescueArgs),
     Restore(Box<restore::RestoreArgs>),
     Serve(serve::ServeArgs),
     Setup(setup::SetupArgs),
-    /// zkCli.sh's commands, flags and texts: one-shot with a command, interactive without
+    /// Read and change znodes with the commands of zkCli.sh
+    ///
+    /// oxkeeper shell --help lists its options and commands.
+    #[command(after_help = shell::EXAMPLES)]
     Shell(Raw),
-    /// Is the server of a configuration serving? Prints what zkServer.sh status prints
-    Status(Raw),
+    Status(Box<status::StatusArgs>),
     Transfer(transfer::TransferArgs),
-    /// zkTxnLogToolkit.sh's flags and texts: print, repair or chop a transaction log
+    /// Print, repair or truncate a transaction log
+    ///
+    /// Takes the options of zkTxnLogToolkit.sh. -d prints the log, which is the default. -r recomputes wrong
+    /// checksums into FILE.fixed, with -y to skip the questions and -v to print every entry. -c -z ZXID copies the
+    /// log up to that zxid.
+    #[command(after_help = "Examples:
+  oxkeeper txnlog version-2/log.100000001
+  oxkeeper txnlog -c -z 0x1000000ff version-2/log.100000001")]
     Txnlog(Raw),
 }
 
 impl Command {
     fn run(&self) -> i32 {
         match self {
+            Command::Container(raw) if raw.words == ["--help"] => print_help("container"),
+            Command::Purge(raw) if raw.words == ["--help"] => print_help("purge"),
+            Command::Txnlog(raw) if raw.words == ["--help"] => print_help("txnlog"),
             Command::Acl(args) => acl::run(args),
             Command::Audit(args) => audit::run(args),
             Command::Backup(args) => backup::run(args),
@@ -120,6 +147,7 @@ impl Command {
             Command::Fsck(args) => fsck::run(args),
             Command::Generate(args) => generate::run(args, CommandLine::command()),
             Command::Init(args) => init::run(args),
+            Command::Keys(args) => keys::run(args),
             Command::Promote(args) => promote::run(args),
             Command::Purge(raw) => purge::run(&raw.words),
             Command::Rescue(args) => rescue::run(args),
@@ -127,11 +155,18 @@ impl Command {
             Command::Serve(args) => serve::run(args),
             Command::Setup(args) => setup::run(args),
             Command::Shell(raw) => shell::run(&raw.words),
-            Command::Status(raw) => status::run(&raw.words),
+            Command::Status(args) => status::run(args),
             Command::Transfer(args) => transfer::run(args),
             Command::Txnlog(raw) => txnlog::run(&raw.words),
         }
     }
+}
+
+/// Prints the help of a command that parses its own arguments; returns the exit code.
+fn print_help(name: &str) -> i32 {
+    let help = CommandLine::command().try_get_matches_from(["oxkeeper", "help", name]);
+    let _ = help.expect_err("clap reports a request for help as an error").print();
+    0
 }
 
 /// The words of a call by the name of one of ZooKeeper's scripts: in the container image those are links to this program.
@@ -152,7 +187,8 @@ pub fn main() -> i32 {
     if let Some(words) = words_of_script() {
         return container::run(&words);
     }
-    match CommandLine::try_parse() {
+    let matches = help::grouped(CommandLine::command()).try_get_matches();
+    match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(line) => line.command.run(),
         Err(e) => {
             let _ = e.print(); // a closed terminal changes nothing about the verdict

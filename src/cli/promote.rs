@@ -7,7 +7,6 @@
 //!   answer or the site does not serve in time, with 2 when nobody could be asked.
 //! * A failure after the request was sent says what may have changed.
 
-use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -44,16 +43,18 @@ const UNKNOWN: &str = "The promotion may be recorded. Run oxkeeper promote --dry
     again: it shows which site is the active one. To withdraw a recorded promotion, start the other site while it can reach \
     this member, and run oxkeeper promote --force there.";
 
-/// Make this site the one that votes (root only, on one member of the standby site)
+/// Make the standby site the active one
 ///
-/// Prints the members, the most advanced copy and how much it may lack, and waits until this site
-/// serves. Make sure first that the other site is down, not only cut off. The server has to have
-/// the keys secondSite.servers and rescue.socket.
+/// Run it as root on one member of the standby site; the server needs secondSite.servers and rescue.socket. It
+/// prints the members, the most advanced copy and how much that may lack, and waits until this site serves. Without
+/// --planned, first make sure that the other site is down and not only cut off.
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper promote --planned --config /etc/oxkeeper/zoo.cfg
+  oxkeeper promote --dry-run --config /etc/oxkeeper/zoo.cfg")]
 pub struct PromoteArgs {
-    /// The server's rescue.socket
-    #[arg(long, value_name = "PATH", default_value = rescue::default_socket())]
-    socket: PathBuf,
+    #[command(flatten)]
+    socket: rescue::SocketArgs,
     /// Print the plan and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -146,7 +147,7 @@ fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
 
 fn ask(args: &PromoteArgs, asked: Promotion) -> Result<PromotionReport, AskError> {
     let patience = Duration::from_secs(args.timeout.into()).clamp(MIN_PATIENCE, rescue::PATIENCE);
-    let answer = rescue::ask(&args.socket, &format!("promote {}", serde_json::json!(asked)), patience)?;
+    let answer = args.socket.ask(&format!("promote {}", serde_json::json!(asked)), patience)?;
     serde_json::from_str(&answer)
         .map_err(|e| AskError::OutcomeUnknown(format!("the server's answer cannot be read: {e}")))
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::connection::{HEADING, read_settings};
 use crate::config::EXIT_BAD_CONFIG;
 use crate::limits::{ACTION_PATIENCE_MS, RESCUE_ANSWER, RESCUE_PATIENCE_MS};
 
@@ -24,28 +25,57 @@ pub(super) const PATIENCE: Duration = Duration::from_millis(ACTION_PATIENCE_MS +
 const UNKNOWN: &str = "The session may have super rights for the requested time: see the server's log. Closing the \
     session's connection ends them.";
 
-/// The default of `--socket`.
-pub(super) fn default_socket() -> &'static str {
-    usual_socket(|path| Path::new(path).exists())
+/// Where the rescue socket of the local server is.
+#[derive(Debug, Clone, Args)]
+pub struct SocketArgs {
+    /// Take rescue.socket from this zoo.cfg
+    #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
+    config: Option<PathBuf>,
+    /// The server's rescue.socket [default: that of --config, or /run/oxkeeper/rescue.sock]
+    #[arg(long, value_name = "PATH", help_heading = HEADING)]
+    socket: Option<PathBuf>,
+}
+
+impl SocketArgs {
+    fn path(&self) -> Result<PathBuf, AskError> {
+        match (&self.socket, &self.config) {
+            (Some(socket), _) => Ok(socket.clone()),
+            (None, Some(config)) => {
+                let settings =
+                    read_settings(config).map_err(|error| AskError::NoSocket(error.to_string()))?;
+                let unset = || {
+                    format!("{} does not set rescue.socket; add it and restart the server", config.display())
+                };
+                settings.safety.rescue_socket.ok_or_else(|| AskError::NoSocket(unset()))
+            }
+            (None, None) => Ok(usual_socket(|path| Path::new(path).exists()).into()),
+        }
+    }
+
+    /// Sends one line to the socket: see [`ask`].
+    pub(super) fn ask(&self, request: &str, patience: Duration) -> Result<String, AskError> {
+        ask(&self.path()?, request, patience)
+    }
 }
 
 fn usual_socket(exists: impl Fn(&str) -> bool) -> &'static str {
     USUAL_SOCKETS.into_iter().find(|path| exists(path)).unwrap_or(USUAL_SOCKETS[0])
 }
 
-/// Give one session super rights for some minutes (root only, on the server's machine)
+/// Give one session the rights of the super user for a few minutes
 ///
-/// For the case that nobody can change an ACL any more. The server has to have the key
-/// rescue.socket; what is done is in its log and in its audit log.
+/// Use it when nobody can change an ACL any more. Run it as root on the host to which the session is connected; the
+/// server needs rescue.socket. The server's log and audit log record it.
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper rescue --session 0x100000a1b2c0000 --minutes 10 --config /etc/oxkeeper/zoo.cfg")]
 pub struct RescueArgs {
-    /// The server's rescue.socket
-    #[arg(long, value_name = "PATH", default_value = default_socket())]
-    pub socket: PathBuf,
+    #[command(flatten)]
+    pub socket: SocketArgs,
     /// The session, as `cons` and `dump` show it
     #[arg(long, value_name = "0x…")]
     pub session: String,
-    /// How long
+    /// How long the rights last
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub minutes: u32,
 }
@@ -57,7 +87,7 @@ pub fn run(args: &RescueArgs) -> i32 {
         return EXIT_BAD_CONFIG;
     }
     let request = format!("super {} {}", args.session, args.minutes);
-    print(ask(&args.socket, &request, PATIENCE).map_err(|e| e.report("rescue", UNKNOWN)))
+    print(args.socket.ask(&request, PATIENCE).map_err(|e| e.report("rescue", UNKNOWN)))
 }
 
 /// Prints the text of an answer; returns the exit code.
@@ -69,10 +99,12 @@ pub(super) fn print(answer: Result<String, i32>) -> i32 {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AskError {
     #[error(
-        "{}: {source}: be root, on the server's machine, and give the rescue.socket of its zoo.cfg by --socket",
+        "{}: {source}: be root, on the server's machine, and pass its zoo.cfg with --config or its rescue.socket with --socket",
         socket.display()
     )]
     NotSent { socket: PathBuf, source: io::Error },
+    #[error("{0}")]
+    NoSocket(String),
     #[error("refused: {0}")]
     Refused(String),
     /// The request was sent, so the server may have acted on it.
@@ -85,7 +117,7 @@ impl AskError {
     pub(super) fn report(&self, command: &str, if_unknown: &str) -> i32 {
         eprintln!("oxkeeper {command}: {self}");
         match self {
-            AskError::NotSent { .. } => EXIT_BAD_CONFIG,
+            AskError::NotSent { .. } | AskError::NoSocket(_) => EXIT_BAD_CONFIG,
             AskError::Refused(_) => 1,
             AskError::OutcomeUnknown(_) => {
                 eprintln!("oxkeeper {command}: {if_unknown}");
@@ -97,7 +129,7 @@ impl AskError {
 
 /// Sends one line to the rescue socket and returns the server's text. The connection is closed on return, which
 /// withdraws a request that the server has not begun.
-pub(super) fn ask(socket: &Path, request: &str, patience: Duration) -> Result<String, AskError> {
+fn ask(socket: &Path, request: &str, patience: Duration) -> Result<String, AskError> {
     let stream = send(socket, request, patience)
         .map_err(|source| AskError::NotSent { socket: socket.to_owned(), source })?;
     let mut answer = String::new();

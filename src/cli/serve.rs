@@ -26,19 +26,21 @@ use crate::server::lifecycle::reload::Fresh;
 
 /// Run a server in the foreground
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper serve --config /etc/oxkeeper/zoo.cfg
+  oxkeeper serve 2181 /tmp/data --log-level debug")]
 pub struct ServeArgs {
     /// What to serve.
     #[command(flatten)]
     pub config: ConfigArgs,
-    /// A file of key=value lines that says the same as the flags below, which win over it; its level is read again
-    /// at SIGHUP
+    /// Read the logging options from this file of key=value lines; SIGHUP reloads its level
     #[arg(long, value_name = "FILE")]
     pub logging: Option<PathBuf>,
     /// error, warn, info, debug or trace (or a name from log4j, logback or syslog), and target=level pairs,
     /// separated by commas [default: info]
     #[arg(long, value_name = "LEVEL", env = "OXKEEPER_LOG")]
     pub log_level: Option<String>,
-    /// How log lines look; by default text, or journald's own under systemd
+    /// Format of log lines [default: text, or journal under systemd]
     #[arg(long, value_enum, value_name = "FORMAT")]
     pub log_format: Option<Format>,
     /// Log into this file instead of standard error
@@ -47,7 +49,7 @@ pub struct ServeArgs {
     /// Begin a new log file at this size [default: 64]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..))]
     pub log_file_size: Option<u64>,
-    /// Older log files that are kept [default: 10]
+    /// Number of old log files to keep [default: 10]
     #[arg(long, value_name = "N")]
     pub log_file_count: Option<u32>,
     /// Has no effect except to show CLASS in the process list, for scripts that look for ZooKeeper's

@@ -6,8 +6,8 @@
 //! * Every znode is shown once; those that may not be read are counted.
 
 use super::archive::{Pace, open, verify};
+use super::connection::{ConnectionArgs, HEADING};
 use super::directories::DataArgs;
-use super::doctor::link::{self, LinkArgs};
 use super::fault::{Fault, plain};
 use super::point_in_time::{Base, Touched, Wanted, each, rebuild};
 use super::progress::Progress;
@@ -25,15 +25,16 @@ use std::path::PathBuf;
 /// Which tree to look at.
 #[derive(Debug, Clone, Args)]
 pub struct TreeArgs {
-    /// The tree of an archive of oxkeeper backup
+    /// Read this archive of oxkeeper backup
     #[arg(long, value_name = "ARCHIVE", conflicts_with_all = ["config", "data_dir"])]
     archive: Option<PathBuf>,
-    /// The tree of a data directory.
     #[command(flatten)]
     pub data: DataArgs,
-    /// The tree of a running ensemble, and as whom to look.
+    /// Connect to the ensemble of --config instead of reading its data directory
+    #[arg(long, conflicts_with_all = ["archive", "data_dir"], help_heading = HEADING)]
+    live: bool,
     #[command(flatten)]
-    link: LinkArgs,
+    connection: ConnectionArgs,
 }
 
 /// A znode as it is shown.
@@ -51,27 +52,25 @@ pub struct Seen<'a> {
 /// Is shown each znode.
 pub type Visit<'v> = dyn FnMut(&Seen<'_>) -> Result<(), Fault> + 'v;
 
-/// The ensemble that is meant where nothing is named.
-const HERE: &str = "localhost:2181";
-
-/// A session with the ensemble that is meant, and how it was named.
-///
-/// # Errors
-///
-/// It cannot be had.
-pub fn session(link: &LinkArgs, property: &[String]) -> Result<(Blocking, String), Fault> {
-    let server = link.server.clone().unwrap_or_else(|| HERE.to_owned());
-    Ok((link::connect(link, property, &server)?, server))
-}
-
 impl TreeArgs {
+    /// Whether the tree is read from a data directory. With `--live` or `--server`, `--config` describes the connection.
+    fn reads_directory(&self) -> bool {
+        let connects = self.live || self.connection.server.is_some();
+        self.data.data_dir.is_some() || (self.data.config.is_some() && !connects)
+    }
+
+    fn session(&self, property: &[String]) -> Result<Blocking, Fault> {
+        let connection = self.connection.resolve(self.data.config.as_deref(), property)?;
+        Ok(connection.open(&connection.connect_string())?)
+    }
+
     /// The ACL of one znode; `None` if it does not exist.
     ///
     /// # Errors
     ///
     /// It could not be looked at.
     pub fn acl_of(&self, property: &[String], path: &str) -> Result<Option<Vec<Acl>>, Fault> {
-        if self.archive.is_some() || self.data.is_given() {
+        if self.archive.is_some() || self.reads_directory() {
             let mut found = None;
             self.visit(property, path, &mut |seen| {
                 if seen.path == path {
@@ -81,7 +80,7 @@ impl TreeArgs {
             })?;
             return Ok(found);
         }
-        let (session, _) = session(&self.link, property)?;
+        let session = self.session(property)?;
         let answer = session.wait(session.client().get_acl(path));
         session.close();
         match answer {
@@ -105,11 +104,11 @@ impl TreeArgs {
             let base = Base::newest(&archive.disk, &archive.dirs)?;
             return of_files(&archive.disk, &base, top, visit, &mut progress).map(|()| 0);
         }
-        if self.data.is_given() {
+        if self.reads_directory() {
             let base = Base::newest(&disk, &self.data.dirs()?)?;
             return of_files(&disk, &base, top, visit, &mut progress).map(|()| 0);
         }
-        let (session, _) = session(&self.link, property)?;
+        let session = self.session(property)?;
         let forbidden = of_session(&session, top, visit)?;
         session.close();
         Ok(forbidden)

@@ -1,4 +1,4 @@
-//! The key table as text, for `--help` and the manual, and as Markdown for the docs.
+//! The key table as text, for `oxkeeper keys`, and as Markdown for the docs.
 //!
 //! # Invariants
 //!
@@ -90,10 +90,15 @@ fn areas() -> Vec<(Area, Vec<&'static Key>)> {
     areas
 }
 
-/// The table as plain text, lines of at most about 100 characters.
-pub fn text() -> String {
+/// The keys whose names contain `part` in any case, as plain text with lines of at most about 100 characters.
+pub fn text(part: &str) -> String {
+    let part = part.to_lowercase();
     let mut out = String::new();
-    for (area, keys) in areas() {
+    for (area, mut keys) in areas() {
+        keys.retain(|key| [key.name, key.property].iter().any(|name| name.to_lowercase().contains(&part)));
+        if keys.is_empty() {
+            continue;
+        }
         let _ = writeln!(out, "{}\n", area.title().to_uppercase());
         for key in keys {
             let (name, property) = names(key);
@@ -260,12 +265,16 @@ mod tests {
 
     #[test]
     fn every_key_is_in_text_and_markdown() {
-        let (text, markdown) = (text(), markdown());
+        let (text, markdown) = (text(""), markdown());
         for key in all() {
             let (name, _) = names(key);
             assert!(text.contains(&name), "{name}");
             assert!(markdown.contains(&format!("`{name}`")), "{name}");
         }
+        assert!(
+            super::text("TICKtime").starts_with("BASIC\n\n  tickTime")
+                && super::text("no such key").is_empty()
+        );
         assert!(text.lines().all(|line| line.len() <= 180), "a line is too long");
         let (keys, others) = markdown.split_once("## ZooKeeper's keys without").expect("all tables");
         let (_, differences) = others.split_once("## Values that count").expect("all tables");

@@ -122,14 +122,7 @@ fn every_command_has_a_man_page_and_is_completed() {
     let (status, said) = generate(&["man", into]);
     assert!(status.success(), "{said}");
     let (_, help) = process::run(ox::command(&["--help"]), None, LIMIT).expect("an end");
-    let commands: Vec<&str> = help
-        .lines()
-        .skip_while(|line| *line != "Commands:")
-        .skip(1)
-        .take_while(|line| line.starts_with("  "))
-        .filter_map(|line| line.strip_prefix("  ")?.split_whitespace().next())
-        .filter(|word| *word != "help")
-        .collect();
+    let commands = ox::listed_commands(&help);
     assert!(commands.len() > 10 && commands.contains(&"serve"), "{help}");
     for command in &commands {
         let page = fs::read_to_string(home.path().join(format!("oxkeeper-{command}.1"))).expect(command);

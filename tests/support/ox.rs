@@ -35,6 +35,16 @@ pub fn command(args: &[&str]) -> Command {
     command
 }
 
+/// The sub-commands that a help text lists, under all of its headings, without `help`.
+pub fn listed_commands(help: &str) -> Vec<&str> {
+    let sections = help.split("\n\n").filter_map(|paragraph| paragraph.split_once('\n'));
+    let lists = sections.filter(|(heading, _)| heading.to_lowercase().ends_with("commands:"));
+    let names = lists
+        .flat_map(|(_, list)| list.lines())
+        .filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    names.filter(|name| !["", "help"].contains(name)).collect()
+}
+
 /// `oxkeeper serve`.
 pub fn serve_command(spec: &Spec, config: &Path) -> Command {
     with_settings(command(&["serve"]), spec, config)

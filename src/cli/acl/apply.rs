@@ -8,9 +8,8 @@
 
 use super::plan::{self, AclChange, is_masked, somebody_rules};
 use super::text::shown;
-use crate::cli::doctor::link::LinkArgs;
+use crate::cli::connection::{ConnectionArgs, HEADING};
 use crate::cli::fault::{Fault, plain};
-use crate::cli::tree_args::session;
 use crate::client::{Blocking, ClientError};
 use crate::error::Code;
 use crate::limits::WALK_AHEAD;
@@ -21,26 +20,31 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// Set the ACLs of a plan; --undo keeps what was there, as a plan of its own
+/// Set the ACLs of a plan, and save the old ones
 ///
-/// A plan has one JSON object a line: {"path":"/a","acl":[{"scheme":"sasl","id":"hbase","perms":"cdrwa"}]}, and
-/// optionally "was" with the ACL that is expected there. oxkeeper acl audit --plan writes one.
+/// A plan has one JSON object per line: {"path":"/a","acl":[{"scheme":"sasl","id":"hbase","perms":"cdrwa"}]}. An
+/// optional "was" names the ACL that is expected there. oxkeeper acl audit --plan writes a plan.
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper acl apply close.jsonl --dry-run --config /etc/oxkeeper/zoo.cfg
+  oxkeeper acl apply close.jsonl --undo undo.jsonl --config /etc/oxkeeper/zoo.cfg")]
 pub struct ApplyArgs {
-    /// The plan
+    /// The file with the plan
     pub plan: PathBuf,
-    /// Only say what would be set
+    /// Print the changes without making them
     #[arg(long)]
     dry_run: bool,
-    /// Where the old ACLs are kept; must not exist
+    /// Save the old ACLs in this new file, as a plan that restores them
     #[arg(long, value_name = "FILE", required_unless_present = "dry_run")]
     undo: Option<PathBuf>,
-    /// Take a plan after which nobody may change some ACL any more, but super
+    /// Accept a plan that leaves an ACL which only the super user can change
     #[arg(long)]
     no_admin: bool,
-    /// The ensemble, and as whom.
+    /// Take addresses, TLS and Kerberos settings from this zoo.cfg
+    #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
+    config: Option<PathBuf>,
     #[command(flatten)]
-    link: LinkArgs,
+    connection: ConnectionArgs,
 }
 
 /// Applies; true if every line was, or was so already.
@@ -56,7 +60,9 @@ pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Fault> {
         Some(path) => Some(Undo::create(path)?),
         None => None,
     };
-    let (session, server) = session(&args.link, property)?;
+    let connection = args.connection.resolve(args.config.as_deref(), property)?;
+    let server = connection.connect_string();
+    let session = connection.open(&server)?;
     let mut done = Done::default();
     let mut result = Ok(());
     for some in changes.chunks(WALK_AHEAD) {

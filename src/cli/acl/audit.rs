@@ -17,25 +17,28 @@ use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
-/// Find ACLs that let in more, or fewer, than meant
+/// Find ACLs that are too open, or that nobody can use
 ///
-/// Looks at a running ensemble, a data directory (--config, --data-dir) or an archive. Ends with 0 when nothing was
-/// found, with 1 when something was, with 2 when it could not look.
+/// Reads a running ensemble (--server, --live), a data directory (--config, --data-dir) or an archive. Exits with
+/// status 0 if nothing was found, 1 if something was, and 2 if the tree cannot be read.
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper acl audit --live --config /etc/oxkeeper/zoo.cfg
+  oxkeeper acl audit /app --server zk1:2181 --plan close.jsonl --owner sasl:app")]
 pub struct AuditArgs {
-    /// Where to begin
+    /// The root of the subtree
     #[arg(default_value = "/")]
     pub path: String,
-    /// The principals that exist, one a line: an id of a name that is not among them is an orphan
+    /// File with the existing principals, one per line; ACL entries for others are reported
     #[arg(long, value_name = "FILE")]
     principals: Option<PathBuf>,
     /// Write a plan for oxkeeper acl apply that closes what anybody may change; needs --owner
     #[arg(long, value_name = "FILE", requires = "owner")]
     plan: Option<PathBuf>,
-    /// Who shall own what is closed: scheme:id, such as sasl:hbase
+    /// The new owner of the znodes that the plan closes, such as sasl:hbase
     #[arg(long, value_name = "SCHEME:ID")]
     owner: Option<String>,
-    /// Leave ephemeral znodes out: their clients make them anew
+    /// Leave ephemeral znodes out
     #[arg(long)]
     no_ephemerals: bool,
     /// Print JSON

@@ -10,20 +10,22 @@ use crate::types::perms;
 use clap::Args;
 use std::path::PathBuf;
 
-/// May somebody do something with a znode, and why?
+/// Explain whether a principal has a permission on a znode
 ///
-/// The ACL is that of the znode itself: create and delete are about its children; to delete the znode, its
-/// parent's ACL counts. Ends with 0 for yes, with 1 for no, with 2 when it could not look.
+/// The permissions create and delete apply to the znode's children; to delete the znode itself, ask about its
+/// parent. Exits with status 0 for yes, 1 for no, and 2 if the ACL cannot be read.
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper acl can hbase/h1@EXAMPLE.COM write /hbase --live --config /etc/oxkeeper/zoo.cfg")]
 pub struct CanArgs {
-    /// Who: a principal, which the rules of --rules map, or scheme:id; anyone for nobody in particular
+    /// A Kerberos principal, scheme:id, or anyone
     #[arg(value_name = "PRINCIPAL")]
     who: String,
     /// read, write, create, delete, admin, or letters of cdrwa
     permission: String,
     /// The znode
     path: String,
-    /// zoo.cfg whose name rules and ACL switches count
+    /// Take the name rules and ACL settings from this zoo.cfg [default: --config]
     #[arg(long, value_name = "ZOO_CFG")]
     rules: Option<PathBuf>,
     /// Which tree.

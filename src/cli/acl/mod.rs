@@ -18,13 +18,13 @@ use clap::{Args, Subcommand};
 /// Exit code of what could not be done.
 const FAILED: i32 = 2;
 
-/// Audit the ACLs of a tree, explain one, or change many by a plan
+/// Audit, explain or change the ACLs of a tree
 #[derive(Debug, Clone, Args)]
 pub struct AclArgs {
     #[command(subcommand)]
     what: What,
-    /// A system property, as of Java's command line (TLS, JAAS, names)
-    #[arg(short = 'D', value_name = "NAME=VALUE", global = true)]
+    /// Set a property of Java's client
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = super::connection::HEADING, global = true)]
     property: Vec<String>,
 }
 

@@ -50,7 +50,7 @@ fn dispatch(words: &[String], variables: Variables) -> Result<i32, SetupError> {
             serve(&config_file(&directory, file), variables)
         }
         (Some("zkServer.sh"), ["status", file @ ..]) if file.len() < 2 => {
-            Ok(status::run(&[config_file(&directory, file).display().to_string()]))
+            Ok(status::of_server(config_file(&directory, file)))
         }
         (Some("zkCli.sh"), rest) => {
             let login = client_login(&directory, &variables);

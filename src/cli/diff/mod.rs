@@ -9,7 +9,7 @@ mod files;
 mod row;
 mod sort;
 
-use super::doctor::link::{self, LinkArgs};
+use super::connection::{ConnectionArgs, HEADING};
 use super::fault::Fault;
 use super::progress::Progress;
 use super::walking::{Ask, Walk};
@@ -26,16 +26,18 @@ use std::path::{Path, PathBuf};
 /// Exit code of a comparison that was not possible.
 const FAILED: i32 = 2;
 
-/// Compare two data directories, backups or running ensembles, znode by znode
+/// Compare two data directories, backups or running ensembles
 ///
-/// A line for each znode: < only in the first, > only in the second, ! in both with what differs. Compared are
-/// data, ACL and whether it is ephemeral; with --numbers also zxids, times and versions, which two members of one
-/// ensemble share. Ends with 0 when all is the same, with 1 when not.
+/// Prints a line for each znode that differs: < is only in A, > is only in B, and ! is in both. Data, ACLs and the
+/// kind of znode are compared. Exits with status 0 if the trees are equal, and with 1 if not.
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper diff /backup/zk /var/lib/oxkeeper
+  oxkeeper diff zk1:2281 zk2:2281 --numbers --config /etc/oxkeeper/zoo.cfg")]
 pub struct DiffArgs {
     /// A dataDir, a backup (directory or tar file), or an ensemble as host:port[,host:port...][/chroot]
     pub a: String,
-    /// What it is compared with, the same
+    /// The other side, in one of the same forms
     pub b: String,
     /// Compare zxids, times and versions, too
     #[arg(long)]
@@ -43,24 +45,26 @@ pub struct DiffArgs {
     /// Leave ephemeral znodes out
     #[arg(long)]
     no_ephemerals: bool,
-    /// dataLogDir of the first, where it is another directory
+    /// dataLogDir of A, if it is a separate directory
     #[arg(long, value_name = "DIR")]
     log_dir_a: Option<PathBuf>,
-    /// dataLogDir of the second
+    /// dataLogDir of B, if it is a separate directory
     #[arg(long, value_name = "DIR")]
     log_dir_b: Option<PathBuf>,
     /// Directory for temporary files [default: that of the system]
     #[arg(long, value_name = "DIR")]
     tmp: Option<PathBuf>,
-    /// One JSON object a line
+    /// Print one JSON object per line
     #[arg(long)]
     json: bool,
-    /// A system property, as of Java's command line (TLS, JAAS)
-    #[arg(short = 'D', value_name = "NAME=VALUE")]
+    /// Set a property of Java's client
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = HEADING)]
     property: Vec<String>,
-    /// As whom to look into ensembles.
+    /// Take TLS and Kerberos settings from this zoo.cfg
+    #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
+    config: Option<PathBuf>,
     #[command(flatten)]
-    link: LinkArgs,
+    connection: ConnectionArgs,
 }
 
 /// Runs `oxkeeper diff`; returns the exit code.
@@ -110,8 +114,9 @@ fn is_file(name: &str) -> bool {
 
 /// True if both sides are the same.
 fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, Fault> {
+    let connection = args.connection.resolve(args.config.as_deref(), &args.property)?;
     let connect = |name: &String| -> Result<Option<Blocking>, Fault> {
-        if is_file(name) { Ok(None) } else { Ok(Some(link::connect(&args.link, &args.property, name)?)) }
+        if is_file(name) { Ok(None) } else { Ok(Some(connection.open(name)?)) }
     };
     let (link_a, link_b) = (connect(&args.a)?, connect(&args.b)?);
     let mut progress = Progress::on_terminal();

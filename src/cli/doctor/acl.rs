@@ -9,19 +9,22 @@ use clap::Args;
 use super::Usage;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::link::{self, Link, LinkArgs};
+use super::link::{self, Link};
 use super::report::{Finding, Report};
 use crate::auth::reason::Reason;
 use crate::cli::acl::access::{Access, Subject, SubjectError};
 use crate::cli::acl::plan::somebody_rules;
 use crate::cli::acl::text::{PERMISSIONS, letters, quoted, set_acl_argument, shown};
+use crate::cli::connection::ConnectionArgs;
 use crate::types::{Acl, Id, perms};
 
 /// Ids of the tree that are listed.
 const LISTED: usize = 40;
 
-/// Bit by bit: what the ACL of a znode gives somebody, and why (an alias of oxkeeper acl can)
+/// Explain the ACL of a znode for a principal, like oxkeeper acl can
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper doctor acl /hbase --as sasl:hbase --config /etc/oxkeeper/zoo.cfg")]
 pub struct AclArgs {
     /// The znode
     pub path: String,
@@ -33,7 +36,7 @@ pub struct AclArgs {
     pub need: String,
     /// Where the server is, and as whom to look.
     #[command(flatten)]
-    pub link: LinkArgs,
+    pub link: ConnectionArgs,
 }
 
 /// Looks.

@@ -9,10 +9,11 @@ use clap::Args;
 use super::Usage;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::link::{self, LinkArgs};
+use super::link;
 use super::report::{Finding, Report};
 use crate::cli::acl::survey::{Survey, closed, is_open, parse_owner};
 use crate::cli::acl::text::{quoted, set_acl_argument};
+use crate::cli::connection::ConnectionArgs;
 use crate::cli::tree_args::of_session;
 use crate::limits::AUDIT_IDENTITIES;
 use crate::types::text::is_control;
@@ -23,8 +24,10 @@ const BATCH: usize = 1000;
 /// Prefixes that are listed.
 const WORST: usize = 10;
 
-/// Znodes that anybody may change, and a ready batch of setAcl (an alias of oxkeeper acl audit)
+/// Find znodes that anybody may change, like oxkeeper acl audit
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper doctor acl-audit --config /etc/oxkeeper/zoo.cfg")]
 pub struct AclAuditArgs {
     /// Where to begin
     #[arg(default_value = "/")]
@@ -34,7 +37,7 @@ pub struct AclAuditArgs {
     pub owner: Option<String>,
     /// Where the server is, and as whom to look.
     #[command(flatten)]
-    pub link: LinkArgs,
+    pub link: ConnectionArgs,
 }
 
 /// Surveys the tree of a running server.

@@ -27,8 +27,10 @@ const LIMIT: Duration = Duration::from_secs(2);
 /// Servers of a connect string that are looked at.
 const MOST: usize = 9;
 
-/// The service that Java, C and kazoo clients would ask a ticket for
+/// Show for which service the Java, C and kazoo clients would request a ticket
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper doctor client zk1:2181,zk2:2181")]
 pub struct ClientArgs {
     /// Connect string: host:port,host:port/chroot
     pub servers: String,

@@ -27,8 +27,10 @@ pub enum Vendor {
     Ibm,
 }
 
-/// The sections of a JAAS file, as a Java client or server would use them
+/// Check a JAAS file as a Java client or server would read it
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper doctor jaas jaas.conf --section Client")]
 pub struct JaasArgs {
     /// The JAAS file [default: that of the server's configuration]
     pub file: Option<PathBuf>,

@@ -13,8 +13,10 @@ use super::kdcs;
 use super::report::{Finding, Report};
 use crate::kerberos::krb5_ffi;
 
-/// krb5.conf, realms, KDCs on TCP and UDP, clock, encryption types, replay cache
+/// Check krb5.conf, the KDCs, the clock and the encryption types
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper doctor kerberos --realm EXAMPLE.COM")]
 pub struct KerberosArgs {
     /// Realm to look at [default: the default realm]
     #[arg(long)]

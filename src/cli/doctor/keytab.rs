@@ -30,8 +30,10 @@ const WARN_DAYS: i64 = 30;
 const MOST: usize = 32;
 const DAY_S: i64 = 86_400;
 
-/// Names, key numbers and encryption types of a keytab against the KDC
+/// Compare the names, key numbers and encryption types of a keytab with the KDC
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper doctor keytab --config /etc/oxkeeper/zoo.cfg")]
 pub struct KeytabArgs {
     /// The keytab [default: that of the server's configuration]
     pub file: Option<PathBuf>,

@@ -12,8 +12,10 @@ use super::report::{Finding, Report};
 use crate::auth::names::NamePolicy;
 use crate::auth::reason::Reason;
 
-/// auth_to_local rule by rule: which id a principal gets in ACLs
+/// Show which ACL id the auth_to_local rules give a principal
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper doctor map hbase/h1@EXAMPLE.COM --config /etc/oxkeeper/zoo.cfg")]
 pub struct MapArgs {
     /// Full principal: name@REALM or name/host@REALM
     pub principal: String,

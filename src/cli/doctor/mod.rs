@@ -20,7 +20,7 @@ mod kdc;
 mod kdcs;
 mod kerberos;
 pub(in crate::cli) mod keytab;
-pub(in crate::cli) mod link;
+mod link;
 mod map;
 mod report;
 mod sessions;
@@ -40,19 +40,19 @@ const WRONG_USAGE: i32 = 2;
 #[derive(Debug)]
 pub struct Usage(pub String);
 
-/// Why does a login, a ticket, a certificate or an ACL not do what it should?
+/// Diagnose problems with Kerberos, TLS and ACLs
 ///
-/// Each finding has a stable code, its cause and a cure to copy and paste. Nothing is changed. Ends with 0 when all
-/// is healthy, with 1 when something was found, with 2 when the usage is wrong.
+/// Each finding has a stable code, a cause and a remedy. Nothing is changed. Exits with status 0 if nothing was
+/// found, 1 if something was, and 2 if the arguments are wrong.
 #[derive(Debug, Clone, Args)]
 pub struct DoctorArgs {
-    /// zoo.cfg of the server: its keytab, JAAS file, rules and ports are looked at
+    /// The server's zoo.cfg, for its keytab, JAAS file, rules and ports
     #[arg(long, value_name = "ZOO_CFG", global = true)]
     config: Option<PathBuf>,
-    /// A system property, as of Java's command line
+    /// Set a system property, as on Java's command line
     #[arg(short = 'D', value_name = "NAME=VALUE", global = true)]
     property: Vec<String>,
-    /// The krb5.conf to look at, instead of the one that would be read
+    /// Examine this krb5.conf instead of the one that would be read
     #[arg(long, value_name = "FILE", global = true)]
     krb5_conf: Option<PathBuf>,
     /// Print JSON

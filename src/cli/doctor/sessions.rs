@@ -22,8 +22,10 @@ use crate::server::telemetry::sessions::{SessionRow, Sessions};
 /// Sessions that are named one by one.
 const LISTED: usize = 200;
 
-/// Who is connected, since when, and until when its ticket lives (root, on the server's machine)
+/// List sessions and the expiry of their tickets (as root, on the server's host)
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper doctor sessions --config /etc/oxkeeper/zoo.cfg")]
 pub struct SessionsArgs {
     /// The server's rescue.socket [default: that of the configuration]
     #[arg(long, value_name = "PATH")]

@@ -32,8 +32,10 @@ const WARN_DAYS: i64 = 30;
 const DAY_S: i64 = 86_400;
 const VERSIONS: [(SslVersion, &str); 2] = [(SslVersion::TLS1_2, "TLS 1.2"), (SslVersion::TLS1_3, "TLS 1.3")];
 
-/// Key stores, certificates, and what each TLS port presents
+/// Check key stores and certificates, and what each TLS port presents
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper doctor tls --config /etc/oxkeeper/zoo.cfg")]
 pub struct TlsArgs {
     /// A server to look at: host:port [default: secureClientPort of the configuration]
     #[arg(long, value_name = "HOST:PORT")]

@@ -18,7 +18,7 @@ use clap::{Args, Subcommand};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-/// Print what a transaction log or a snapshot holds
+/// Print the contents of a transaction log or a snapshot
 #[derive(Debug, Clone, Args)]
 pub struct DumpArgs {
     #[command(subcommand)]
@@ -27,22 +27,26 @@ pub struct DumpArgs {
 
 #[derive(Debug, Clone, Subcommand)]
 enum What {
-    /// The transactions of a log file
+    /// Print the transactions of a log file
+    #[command(after_help = "Examples:
+  oxkeeper dump log version-2/log.100000001")]
     Log {
         /// log.<zxid>
         file: PathBuf,
-        /// One JSON object a line
+        /// Print one JSON object per line
         #[arg(long)]
         json: bool,
     },
-    /// The znodes and sessions of a snapshot, plain, gzip or snappy
+    /// Print the znodes and sessions of a snapshot, compressed or not
+    #[command(after_help = "Examples:
+  oxkeeper dump snapshot version-2/snapshot.100000000 --json")]
     Snapshot {
         /// snapshot.<zxid>[.gz|.snappy]
         file: PathBuf,
         /// Print data (Base64) instead of its length
         #[arg(short = 'd', long)]
         data: bool,
-        /// One JSON object a line
+        /// Print one JSON object per line
         #[arg(long, conflicts_with = "data")]
         json: bool,
         /// Names and sizes in the JSON of ncdu, as SnapshotFormatter -json prints them

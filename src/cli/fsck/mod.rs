@@ -26,18 +26,21 @@ use std::path::{Path, PathBuf};
 
 /// Verify the logs and snapshots of a data directory
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "Examples:
+  oxkeeper fsck /var/lib/oxkeeper
+  oxkeeper fsck /var/lib/oxkeeper --repair --backup /var/tmp/before-repair")]
 pub struct FsckArgs {
-    /// dataDir of the configuration
+    /// The server's dataDir
     #[arg(value_name = "DATADIR")]
     pub data_dir: PathBuf,
-    /// dataLogDir of the configuration, where it is another one
+    /// The server's dataLogDir, if it is a separate directory
     #[arg(long, value_name = "DIR")]
     pub data_log_dir: Option<PathBuf>,
     /// Cut the history at the first damage and remove damaged snapshots, so that a server starts.
-    /// Loses what lies behind: in an ensemble rather empty the directory and let it learn anew
+    /// Later transactions are lost; in an ensemble, let the member synchronize from the leader instead
     #[arg(long, requires = "backup")]
     pub repair: bool,
-    /// Where everything is copied before it is repaired; must not exist
+    /// Copy all files into this new directory before the repair
     #[arg(long, value_name = "DIR")]
     pub backup: Option<PathBuf>,
 }

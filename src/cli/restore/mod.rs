@@ -14,8 +14,8 @@ mod subtree;
 mod whole;
 
 use super::archive::{Pace, open, verify};
+use super::connection::ConnectionArgs;
 use super::directories::DataArgs;
-use super::doctor::link::LinkArgs;
 use super::fault::Fault;
 use super::progress::Progress;
 use crate::limits::RESTORE_SEQUENCE_STEPS;
@@ -80,12 +80,12 @@ pub struct RestoreArgs {
     /// Only say what would be done
     #[arg(long)]
     dry_run: bool,
-    /// A system property, as of Java's command line (TLS, JAAS)
-    #[arg(short = 'D', value_name = "NAME=VALUE")]
+    /// Set a property of Java's client
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = super::connection::HEADING)]
     property: Vec<String>,
     /// The ensemble, and as whom.
     #[command(flatten)]
-    link: LinkArgs,
+    connection: ConnectionArgs,
 }
 
 /// Runs `oxkeeper restore`; returns the exit code.
@@ -108,9 +108,9 @@ fn restore(args: &RestoreArgs) -> Result<bool, Fault> {
             "an archive is verified before anything is written from it: {cure}"
         )));
     }
-    if args.subtree.is_some() && args.data.is_given() {
+    if args.subtree.is_some() && args.data.data_dir.is_some() {
         return Err(Fault::Usage(
-            "--subtree goes into a running ensemble: name --server, no data directory".into(),
+            "--subtree goes into a running ensemble: name --server or --config, no data directory".into(),
         ));
     }
     let disk = RealDisk::new();

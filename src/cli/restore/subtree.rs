@@ -12,7 +12,6 @@ use super::point::Point;
 use super::sequence::{Advance, Counter};
 use crate::cli::archive::Archive;
 use crate::cli::archive::verify::{log_file, snapshot_file};
-use crate::cli::doctor::link;
 use crate::cli::fault::{Fault, plain};
 use crate::cli::point_in_time::{Base, Wanted, rebuild};
 use crate::cli::progress::Progress;
@@ -53,8 +52,9 @@ pub fn restore<D: Disk>(
             point.zxid
         )));
     }
-    let server = args.link.server.clone().unwrap_or_else(|| "localhost:2181".to_owned());
-    let session = link::connect(&args.link, &args.property, &server)?;
+    let connection = args.connection.resolve(args.data.config.as_deref(), &args.property)?;
+    let server = connection.connect_string();
+    let session = connection.open(&server)?;
     let mut run =
         Run { session: &session, args, batch: Vec::new(), bytes: 0, acls: Vec::new(), done: Done::default() };
     let result = run.everything(&tree, subtree, target, progress).and_then(|counters| {

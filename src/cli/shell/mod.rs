@@ -27,13 +27,12 @@ mod watching;
 mod writes;
 
 use crate::client::{Client, ClientError};
-use crate::kerberos::use_krb5_conf;
 use crate::limits::SHELL_SETTLE_MS;
 use answer::{Answer, Failure, Voice};
 use link::{Link, Watching};
+pub(super) use startup::EXAMPLES;
 use startup::Startup;
 use std::future::Future;
-use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -74,21 +73,23 @@ pub fn run(args: &[String]) -> i32 {
         voice.say(&Answer::Note(complaint));
     }
     if startup.help {
-        let text = format!("{}{}", startup::USAGE, table::usages());
+        let text = format!("{}{}\n{EXAMPLES}", startup::USAGE, table::usages());
         voice.say(&Answer::Line("usage", text.trim_end_matches('\n').to_owned()));
         return 0;
     }
     // Before the first thread: the Kerberos library is told its krb5.conf by the environment alone.
-    let krb5_conf = startup.login.property("java.security.krb5.conf").map(Path::new);
-    if let Err(why) = krb5_conf.map_or(Ok(()), use_krb5_conf) {
-        Failure { message: why.to_string(), exit: BAD_INVOCATION, code: None }.tell(voice);
-        return BAD_INVOCATION;
-    }
+    let servers = match startup.connection() {
+        Ok(connection) => connection.connect_string(),
+        Err(why) => {
+            Failure { message: why.to_string(), exit: BAD_INVOCATION, code: None }.tell(voice);
+            return BAD_INVOCATION;
+        }
+    };
     if !voice.json {
-        voice.say(&Answer::Line("connecting", format!("Connecting to {}", startup.server)));
+        voice.say(&Answer::Line("connecting", format!("Connecting to {servers}")));
     }
     let command = startup.command.clone();
-    let mut shell = match Shell::start(startup, voice) {
+    let mut shell = match Shell::start(startup, servers, voice) {
         Ok(shell) => shell,
         Err(failure) => {
             failure.tell(voice);
@@ -120,11 +121,10 @@ pub fn understand_arguments(args: &[String]) -> Option<Vec<String>> {
 }
 
 impl Shell {
-    fn start(startup: Startup, voice: Voice) -> Result<Shell, Failure> {
+    fn start(startup: Startup, host: String, voice: Voice) -> Result<Shell, Failure> {
         // The one object that a program asks for should be the one that it gets.
         let states = !(voice.json && startup.command.is_some());
         let watching = Watching::new(voice, states);
-        let host = startup.server.clone();
         let link = link_to(&startup, &host, &watching)?;
         Ok(Shell { startup, voice, watching, link, host, history: Vec::new(), count: 0, exit: 0 })
     }
@@ -281,13 +281,18 @@ impl Shell {
 fn link_to(startup: &Startup, host: &str, watching: &Watching) -> Result<Link, Failure> {
     let wrong = |e: ClientError| Failure { message: e.to_string(), exit: BAD_INVOCATION, code: None };
     let config = startup.client(host).map_err(wrong)?;
+    let identity = startup.connection().and_then(|connection| connection.identity()).map_err(wrong)?;
     let limit = config.timeout;
     let link = Link::start(config, watching.clone()).map_err(wrong)?;
-    if startup.wait
+    if (startup.wait || identity.is_some())
         && let Err(e) = link.wait(link.client().wait_connected(limit))
     {
         link.wait(link.client().close());
         return Err(Failure { message: e.to_string(), exit: 1, code: Some(e.code()) });
+    }
+    if let Some((scheme, auth)) = identity {
+        let added = link.wait(link.client().add_auth(&scheme, auth.reveal().as_bytes()));
+        added.map_err(|e| Failure { message: e.to_string(), exit: 1, code: Some(e.code()) })?;
     }
     Ok(link)
 }

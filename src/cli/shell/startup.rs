@@ -4,41 +4,65 @@
 //!
 //! * Flags are those of `ZooKeeperMain`; unknown ones are passed over, as there.
 
-use crate::client::{ClientConfig, ClientError, LoginOptions, OutwardSasl, TlsConnector};
+use crate::cli::connection::{Connection, TlsArgs};
+use crate::client::{ClientConfig, ClientError, LoginOptions};
 use crate::config::Secret;
 use crate::config::flags::{Flag, parse_flags, parse_property};
 use crate::config::properties::parse_properties;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// What `--help` says in front of the commands.
 pub const USAGE: &str = "\
-Usage: oxkeeper shell [FLAGS] [COMMAND [ARGUMENTS]]
+Read and change znodes with the commands of zkCli.sh
+
+Usage: oxkeeper shell [OPTIONS] [COMMAND [ARGUMENTS]]
 
 Without a command it is interactive: Tab completes commands and paths, `help create` explains one.
 
-Flags, as zkCli.sh has them:
-  -server HOST:PORT[,HOST:PORT...][/CHROOT]  [default: localhost:2181]
-  -timeout MS                                of the session [default: 30000]
-  -waitforconnection                         end at once where no server takes the session
-  -r                                         a read-only server will do
-  -client-configuration FILE                 properties of a Java client
-  -DNAME=VALUE                               one of them, such as -Dzookeeper.client.secure=true
-and beside them:
-  --json                                     one JSON object a line
-  --keytab FILE --principal NAME             log in by Kerberos, with a keytab
-  --kerberos | --ccache NAME                 with the tickets of kinit, or of another cache
-  --user NAME --password-file FILE           log in by DIGEST-MD5
-  --server-principal NAME                    where it is not zookeeper/<host>
+Options:
+  -timeout MS                     Session timeout [default: 30000]
+  -waitforconnection              Exit if no server accepts the session
+  -r                              Accept a read-only server
+  --json                          Print one JSON object per line
+
+Connection options:
+  --config ZOO_CFG                Take addresses, TLS and Kerberos settings from this zoo.cfg
+  --server, -server HOST:PORT     Servers, separated by commas, with an optional /CHROOT
+                                  [default: those of --config, or localhost:2181]
+  --tls, --no-tls                 Use TLS, or do not, whatever --config says
+  --tls-ca FILE                   Trust the authorities in this file; implies --tls
+  --tls-cert FILE                 Present the certificate and key in this file; implies --tls
+  --tls-password-file FILE        File with the password of --tls-ca and --tls-cert
+  --kerberos, --ccache CACHE      Authenticate with the tickets of kinit, or of this cache
+  --keytab FILE --principal NAME  Authenticate with this keytab
+  --server-principal NAME         The servers' principal [default: zookeeper/<host>]
+  --user NAME --password-file FILE
+                                  Authenticate with DIGEST-MD5
+  --auth-file FILE                File with an identity for addauth, such as digest:user:password
+  -client-configuration FILE      Read the properties of a Java client
+  -DNAME=VALUE                    Set a property of Java's client
 
 Commands:
 ";
+
+/// What `--help` says after the commands.
+pub const EXAMPLES: &str = "\
+Examples:
+  oxkeeper shell --config /etc/oxkeeper/zoo.cfg ls /
+  oxkeeper shell --server zk1:2281 --tls-ca ca.pem --kerberos";
 
 /// What `oxkeeper shell` was started with.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Startup {
     /// `-server`: the connect string.
-    pub server: String,
+    pub server: Option<String>,
+    /// `--config`: a member's zoo.cfg.
+    pub config: Option<String>,
+    /// `--tls` and the options for its files.
+    pub tls: TlsArgs,
+    /// `--auth-file`: an identity for `addauth`.
+    pub auth_file: Option<String>,
     /// `-timeout`: the session's, ms.
     pub timeout: String,
     /// `-r`: a read-only server will do.
@@ -62,7 +86,10 @@ impl Startup {
     /// value (ZooKeeper prints it and goes on with what it has).
     pub fn parse(args: &[String]) -> (Startup, Option<String>) {
         let mut s = Startup {
-            server: "localhost:2181".to_owned(),
+            server: None,
+            config: None,
+            tls: TlsArgs::default(),
+            auth_file: None,
             timeout: "30000".to_owned(),
             read_only: false,
             wait: false,
@@ -75,22 +102,25 @@ impl Startup {
         let mut rest = args.iter();
         while let Some(arg) = rest.next() {
             let mut missing = false;
-            let mut value = |into: &mut String| match rest.next() {
-                Some(v) => into.clone_from(v),
-                None => missing = true,
+            let mut value = || {
+                let value = rest.next().cloned();
+                missing = value.is_none();
+                value
             };
             match arg.as_str() {
-                "-server" => value(&mut s.server),
-                "-timeout" => value(&mut s.timeout),
-                "-client-configuration" => value(s.client_configuration.get_or_insert_default()),
+                "-server" | "--server" => s.server = value().or(s.server),
+                "--config" => s.config = value(),
+                "--auth-file" => s.auth_file = value(),
+                "-timeout" => s.timeout = value().unwrap_or(s.timeout),
+                "-client-configuration" => s.client_configuration = Some(value().unwrap_or_default()),
+                flag if TlsArgs::SWITCHES.contains(&flag) => s.tls.set(flag, ""),
+                flag if TlsArgs::FILES.contains(&flag) => s.tls.set(flag, &value().unwrap_or_default()),
                 "-r" => s.read_only = true,
                 "-waitforconnection" => s.wait = true,
                 "--json" => s.json = true,
                 "--kerberos" => s.login.kerberos = true,
                 flag if LoginOptions::FLAGS.contains(&flag) => {
-                    let mut text = String::new();
-                    value(&mut text);
-                    s.login.take(flag, &text);
+                    s.login.take(flag, &value().unwrap_or_default());
                 }
                 flag if flag.starts_with("-D") => {
                     let (name, value) = parse_property(flag);
@@ -121,6 +151,19 @@ impl Startup {
         }
     }
 
+    /// The connection that the options describe. The first call must precede the first thread.
+    pub fn connection(&self) -> Result<Connection, ClientError> {
+        let mut login = self.login.clone();
+        login.properties.extend(self.client_file()?.properties);
+        let auth_file = self.auth_file.as_ref().map(PathBuf::from);
+        Connection::new(self.server.clone(), self.tls.clone(), login, auth_file)
+            .load(self.config.as_ref().map(Path::new))
+    }
+
+    fn client_file(&self) -> Result<ClientFile, ClientError> {
+        self.client_configuration.as_deref().map_or_else(|| Ok(ClientFile::default()), read_client_file)
+    }
+
     /// The client's settings for a connect string.
     pub fn client(&self, server: &str) -> Result<ClientConfig, ClientError> {
         let ms = self.timeout.parse::<u64>().ok().filter(|ms| *ms > 0 && *ms <= i32::MAX as u64).ok_or_else(
@@ -131,23 +174,22 @@ impl Startup {
                 ))
             },
         )?;
-        let mut config = ClientConfig::new(server)?.timeout(Duration::from_millis(ms));
+        let mut config = self.connection()?.client_config(server)?.timeout(Duration::from_millis(ms));
         config.read_only = self.read_only;
-        let mut login = self.login.clone();
-        if let Some(file) = &self.client_configuration {
-            apply_file(&mut config, &mut login, file)?;
-        }
-        if let Some(tls) = TlsConnector::by_properties(&|name| login.property(name).map(str::to_owned))? {
-            config.connector = tls;
-        }
-        let outward = login.outward(&|path| std::fs::read(path))?;
-        config.sasl = outward.map(|o| Arc::new(OutwardSasl::new(o)) as Arc<_>);
+        config.max_buffer = self.client_file()?.max_buffer.unwrap_or(config.max_buffer);
         Ok(config)
     }
 }
 
-/// Settings of a client's properties file that mean something here.
-fn apply_file(config: &mut ClientConfig, login: &mut LoginOptions, file: &str) -> Result<(), ClientError> {
+/// The contents of `-client-configuration`.
+#[derive(Default)]
+struct ClientFile {
+    max_buffer: Option<usize>,
+    properties: Vec<(String, Secret)>,
+}
+
+fn read_client_file(file: &str) -> Result<ClientFile, ClientError> {
+    let mut contents = ClientFile::default();
     let refuse = |why: String| ClientError::Config(format!("client configuration {file}: {why}"));
     let bytes = std::fs::read(file).map_err(|e| refuse(format!("cannot be read, {e}")))?;
     let entries = parse_properties(&bytes).map_err(|e| refuse(format!("is no properties file, {e:?}")))?;
@@ -155,14 +197,14 @@ fn apply_file(config: &mut ClientConfig, login: &mut LoginOptions, file: &str) -
         let line = entry.line;
         match entry.key.as_str() {
             "jute.maxbuffer" => {
-                config.max_buffer = number(&entry.value).ok_or_else(|| {
+                contents.max_buffer = Some(number(&entry.value).ok_or_else(|| {
                     refuse(format!("line {line}: jute.maxbuffer must be a number of bytes up to 2147483647"))
-                })?;
+                })?);
             }
-            _ => drop(login.properties.insert(entry.key, Secret::new(entry.value))),
+            _ => contents.properties.push((entry.key, Secret::new(entry.value))),
         }
     }
-    Ok(())
+    Ok(contents)
 }
 
 /// Decimal or, behind 0x, hexadecimal.
@@ -188,7 +230,7 @@ mod tests {
         let (s, complaint) =
             parse("-server a:1/x -timeout 5000 -r -waitforconnection -unknown --json ls -s /");
         assert_eq!(complaint, None);
-        assert_eq!((s.server.as_str(), s.timeout.as_str()), ("a:1/x", "5000"));
+        assert_eq!((s.server.as_deref(), s.timeout.as_str()), (Some("a:1/x"), "5000"));
         assert!(s.read_only && s.wait && s.json);
         assert_eq!(s.command, Some(vec!["ls".into(), "-s".into(), "/".into()]));
         let config = s.client("a:1/x").unwrap();
@@ -200,7 +242,7 @@ mod tests {
     fn wrong_flags_are_named() {
         let (s, complaint) = parse("-server");
         assert_eq!(complaint.as_deref(), Some("Error: no argument found for option -server"));
-        assert_eq!(s.server, "localhost:2181");
+        assert_eq!(s.connection().unwrap().connect_string(), "localhost:2181");
         assert!(parse("-timeout x ls /").0.client("a").is_err());
         assert!(parse("-client-configuration /does/not/exist ls /").0.client("a").is_err());
     }

@@ -1,4 +1,4 @@
-//! `oxkeeper status [zoo.cfg]`: what `zkServer.sh status` prints.
+//! `oxkeeper status` for one server: what `zkServer.sh status` prints.
 //!
 //! # Invariants
 //!
@@ -6,16 +6,14 @@
 //!   scrapes them.
 //! * Nothing is created or changed.
 
-use crate::client::{HostPort, TlsConnector, four_letter_word, four_letter_word_by};
+use crate::cli::connection::probe::Prober;
+use crate::cli::connection::{Connection, ConnectionArgs, Transport, read_settings};
+use crate::client::{ConnectString, HostPort};
 use crate::config::flags::{Flag, parse_flags};
 use crate::config::properties::parse_properties;
-use crate::config::settings::TlsSide;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-/// How long a server may take to be connected, and to answer.
-const LIMIT: Duration = Duration::from_secs(5);
 
 /// Where a server listens for clients.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,33 +23,24 @@ struct Target {
     tls: bool,
 }
 
-/// Looks up the client port of a configuration and asks the server there; the exit code.
-pub fn run(args: &[String]) -> i32 {
-    let config = match args.first() {
-        Some(word) if matches!(word.as_str(), "-h" | "--help") => {
-            println!(
-                "oxkeeper status [zoo.cfg]: is the server of this configuration serving? Exit code 0 or 1."
-            );
-            return 0;
+/// Asks the server of `--server`, or else the one at the client port of `config`; returns the exit code.
+pub fn run(config: Option<&Path>, args: &ConnectionArgs, properties: &[String], timeout: Duration) -> i32 {
+    let mode = match config.filter(|_| args.server.is_none()) {
+        Some(config) => {
+            let Some((target, keys)) = announce(config) else { return 1 };
+            mode_of_configured(&target, config, &keys, args, properties, timeout)
         }
-        Some(path) => PathBuf::from(path),
-        None => default_config(),
+        None => args.resolve(config, properties).map_err(|error| error.to_string()).and_then(|connection| {
+            let servers = connection.named_servers().map_err(|error| error.to_string())?;
+            match servers.as_slice() {
+                [server] => mode(&connection, connection.transport(&servers), server, timeout),
+                _ => Err("name one server, or add --ensemble".to_owned()),
+            }
+        }),
     };
-    match std::env::var("JMXDISABLE") {
-        Ok(v) if !v.is_empty() && v != "false" => eprintln!("JMX disabled by user request"),
-        _ => eprintln!("ZooKeeper JMX enabled by default"),
-    }
-    eprintln!("Using config: {}", config.display());
-    let text = read(&config);
-    let mut say = |line: &str| println!("{line}");
-    let Some(target) = find(&text, &read, &mut say) else { return 1 };
-    println!(
-        "Client port found: {}. Client address: {}. Client SSL: {}.",
-        target.port, target.address, target.tls
-    );
-    match mode(&target, &text) {
+    match mode {
         Ok(mode) => {
-            println!("{mode}");
+            println!("Mode: {mode}");
             0
         }
         Err(why) => {
@@ -62,8 +51,24 @@ pub fn run(args: &[String]) -> i32 {
     }
 }
 
+/// Prints the script's lines about the configuration. Returns its client port and its keys.
+fn announce(config: &Path) -> Option<(Target, BTreeMap<String, String>)> {
+    match std::env::var("JMXDISABLE") {
+        Ok(v) if !v.is_empty() && v != "false" => eprintln!("JMX disabled by user request"),
+        _ => eprintln!("ZooKeeper JMX enabled by default"),
+    }
+    eprintln!("Using config: {}", config.display());
+    let keys = read(config);
+    let target = find(&keys, &read, &mut |line| println!("{line}"))?;
+    println!(
+        "Client port found: {}. Client address: {}. Client SSL: {}.",
+        target.port, target.address, target.tls
+    );
+    Some((target, keys))
+}
+
 /// `$ZOOCFGDIR/zoo.cfg` (`$ZOOCFG` names another file), or the first of [`CONFIG_DIRS`] that has it.
-fn default_config() -> PathBuf {
+pub fn default_config() -> PathBuf {
     let name = std::env::var_os("ZOOCFG").filter(|n| !n.is_empty()).unwrap_or_else(|| "zoo.cfg".into());
     if let Some(dir) = std::env::var_os("ZOOCFGDIR").filter(|d| !d.is_empty()) {
         return Path::new(&dir).join(name);
@@ -156,41 +161,57 @@ fn of_own_line(
     Some(Target { address, port: port.parse().ok()?, tls: false })
 }
 
-/// The Mode line of the server's `srvr`, or why there is none.
-fn mode(target: &Target, config: &BTreeMap<String, String>) -> Result<String, String> {
-    let answer = if target.tls {
-        ask_by_tls(target, config)?
-    } else {
-        four_letter_word(&target.address, target.port, "srvr", LIMIT).map_err(|e| e.to_string())?
-    };
-    answer.lines().find(|l| l.contains("Mode")).map(str::to_owned).ok_or_else(|| {
-        match answer.lines().next() {
-            Some(line) => format!("srvr was answered with: {line}"),
-            None => "srvr was not answered".to_owned(),
-        }
-    })
+/// The mode of the server at `target`. Like the script, this works even if the configuration cannot be loaded as a
+/// whole, for example by a user who may not read its JAAS file.
+fn mode_of_configured(
+    target: &Target,
+    config: &Path,
+    keys: &BTreeMap<String, String>,
+    args: &ConnectionArgs,
+    properties: &[String],
+    timeout: Duration,
+) -> Result<String, String> {
+    let settings = read_settings(config).ok();
+    let mut properties = [properties_of_environment(), properties.to_vec()].concat();
+    if settings.is_none() && !properties.iter().any(|property| property.starts_with("zookeeper.ssl.")) {
+        let of_tls = keys.iter().filter(|(key, _)| key.starts_with("ssl."));
+        properties.extend(of_tls.map(|(key, value)| format!("zookeeper.{key}={value}")));
+    }
+    let connection = args.with_settings(settings, &properties);
+    let server = HostPort { host: target.address.clone(), port: target.port };
+    if !target.tls && !args.requests_tls() {
+        return mode(&connection, Transport::Plain, &server, timeout);
+    }
+    // The script connects to localhost, but a member's certificate is usually valid only for the name in its server line.
+    let by_name = connection.settings().and_then(|_| ConnectString::parse(&connection.connect_string()).ok());
+    let by_name = by_name.and_then(|list| list.servers.into_iter().next()).filter(|own| *own != server);
+    mode(&connection, Transport::Tls, &server, timeout)
+        .or_else(|why| by_name.map_or(Err(why), |own| mode(&connection, Transport::Tls, &own, timeout)))
 }
 
-/// Asks a TLS port: with the stores that flags of the environment name as for `zkServer.sh`
-/// (`-Dzookeeper.ssl.*` in CLIENT_JVMFLAGS or JVMFLAGS), else with the server's own.
-fn ask_by_tls(target: &Target, config: &BTreeMap<String, String>) -> Result<String, String> {
-    let mut flags = BTreeMap::new();
-    for variable in ["CLIENT_JVMFLAGS", "JVMFLAGS"] {
-        for flag in parse_flags(&std::env::var(variable).unwrap_or_default()) {
-            if let Flag::Property { name, value } = flag {
-                flags.insert(name, value);
-            }
-        }
-    }
-    let named = flags.keys().any(|name| name.starts_with("zookeeper.ssl."));
-    let property = |name: &str| match name.strip_prefix("zookeeper.") {
-        Some(key) if !named => config.get(key).cloned(),
-        _ => flags.get(name).cloned(),
+/// The `-D` flags of the variables from which `zkServer.sh` takes its TLS stores.
+fn properties_of_environment() -> Vec<String> {
+    let flags = ["CLIENT_JVMFLAGS", "JVMFLAGS"].map(|name| std::env::var(name).unwrap_or_default());
+    let property = |flag| match flag {
+        Flag::Property { name, value } => Some(format!("{name}={value}")),
+        _ => None,
     };
-    let side = TlsSide::of_properties("ssl.", &property)?;
-    let (connector, _) = TlsConnector::new(&side).map_err(|e| e.to_string())?;
-    let server = HostPort { host: target.address.clone(), port: target.port };
-    four_letter_word_by(&connector, &server, "srvr", LIMIT).map_err(|e| e.to_string())
+    flags.iter().flat_map(|text| parse_flags(text)).filter_map(property).collect()
+}
+
+/// The mode that `srvr` reports, or why there is none.
+fn mode(
+    connection: &Connection,
+    transport: Transport,
+    server: &HostPort,
+    timeout: Duration,
+) -> Result<String, String> {
+    let connector = connection.connector(transport).map_err(|error| error.to_string())?;
+    let probe = Prober::new(connector, timeout).roles(std::slice::from_ref(server)).remove(0);
+    match &probe.trouble {
+        Some(trouble) => Err(format!("{server} {trouble}")),
+        None => Ok(probe.mode().to_owned()),
+    }
 }
 
 #[cfg(test)]

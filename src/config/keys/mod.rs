@@ -1,6 +1,6 @@
 //! The one table of configuration keys.
 //!
-//! Parser, `check`, `--help`, the manual and the samples read it. Rows live in one file
+//! Parser, `check`, `keys`, the manual and the samples read it. Rows live in one file
 //! an area; a row says how the key is written, what it may be, what it is when nobody
 //! writes it, and whether Oxkeeper serves it.
 //!

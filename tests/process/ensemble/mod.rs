@@ -8,6 +8,7 @@
 //!   acknowledged write is lost: see `harness::check`.
 
 mod addresses;
+mod command_line;
 mod failover;
 mod faults;
 mod handover;

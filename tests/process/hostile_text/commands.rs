@@ -53,6 +53,7 @@ const WITHOUT_CLIENT_TEXT: &[&str] = &[
     "doctor map",
     "doctor tls",
     "init",
+    "keys",
     "promote",
     "purge",
     "transfer",
@@ -128,10 +129,7 @@ fn piped(mut command: Command) -> Vec<u8> {
 /// The commands below `parent` that have no sub-commands, according to `--help`.
 fn offered_commands(parent: &[&str]) -> Vec<String> {
     let help = String::from_utf8(piped(ox::command(&[&["help"], parent].concat()))).unwrap();
-    let section =
-        help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
-    let names = section.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    let names: Vec<&str> = names.filter(|name| !["", "help"].contains(name)).collect();
+    let names = ox::listed_commands(&help);
     if names.is_empty() {
         return vec![parent.join(" ")];
     }

@@ -10,73 +10,53 @@
 //! * Texts of servers are printed escaped and cut.
 
 mod judge;
+mod plan;
 
-use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
 
-use crate::client::{
-    Blocking, ClientConfig, ClientError, ConnectString, LoginOptions, OutwardSasl, four_letter_word, pairs,
-    plain,
-};
-use crate::config::quorum::Ensemble;
+use crate::cli::connection::probe::{Probe, Prober, read_members};
+use crate::cli::connection::{Connection, ConnectionArgs, join};
+use crate::client::{ClientError, ConnectString, HostPort};
 use crate::config::settings::Settings;
-use crate::config::{Findings, Place};
-use crate::error::Code;
+use plan::Plan;
 
 pub use judge::{Line, Weight};
 
 /// How long a server may take to be connected, and to answer a word.
 const WORD: Duration = Duration::from_secs(5);
-/// How long the session that reads the configuration node may take.
-const SESSION: Duration = Duration::from_secs(10);
 
-/// Which ensemble, and as whom.
+/// The ensemble to compare with.
 #[derive(Debug, Clone, Default, Args)]
 pub struct AgainstArgs {
-    /// Compare with the ensemble that runs at these client addresses: host:port[,host:port...], best all of them
-    #[arg(long, value_name = "SERVERS")]
+    /// Compare with the running ensemble at these addresses [default: those of --server, or all members]
+    #[arg(long, value_name = "SERVERS", num_args = 0..=1, default_missing_value = "", help_heading = plan::HEADING)]
     pub against: Option<String>,
-    /// Log in with a key of this file (with --principal) for the one read
-    #[arg(long, value_name = "FILE", requires = "against")]
-    pub keytab: Option<std::path::PathBuf>,
-    /// Log in with the tickets of this cache
-    #[arg(long, value_name = "CACHE", requires = "against")]
-    pub ccache: Option<String>,
-    /// Log in as this principal
-    #[arg(long, value_name = "NAME", requires = "against")]
-    pub principal: Option<String>,
-    /// The servers' principal, if it is not zookeeper/<host>
-    #[arg(long, value_name = "NAME", requires = "against")]
-    pub server_principal: Option<String>,
+    #[command(flatten)]
+    plan: Plan,
+    #[command(flatten)]
+    connection: ConnectionArgs,
 }
 
-/// What one server said.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub struct Seen {
-    /// Where it was asked.
-    pub server: String,
-    /// Lines of `srvr` by name; empty if it was not answered.
-    pub srvr: BTreeMap<String, String>,
-    /// Lines of `conf`; empty if the server does not tell.
-    pub conf: BTreeMap<String, String>,
-    /// Lines of `mntr`; empty if the server does not tell.
-    pub mntr: BTreeMap<String, String>,
-    /// Why there is no `srvr`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub trouble: Option<String>,
+impl AgainstArgs {
+    /// The connection to the ensemble. `properties` are those of the server that is checked. Of these, only the
+    /// request for TLS is meant for a client; the others reach the connection through `settings`.
+    pub fn connection(&self, settings: Option<Settings>, properties: &[String]) -> Connection {
+        let mut args = self.connection.clone();
+        args.server = self.against.clone().filter(|servers| !servers.is_empty()).or(args.server);
+        let is_for_client = |property: &&String| property.starts_with(crate::client::SECURE);
+        args.with_settings(settings, &properties.iter().filter(is_for_client).cloned().collect::<Vec<_>>())
+    }
 }
 
 /// What the ensemble said and what it means.
 #[derive(Debug, Clone, Serialize)]
 pub struct Against {
     /// One entry a server asked.
-    pub servers: Vec<Seen>,
+    pub servers: Vec<Probe>,
     /// The findings.
     pub lines: Vec<Line>,
 }
@@ -113,74 +93,41 @@ impl Against {
     }
 }
 
-/// Asks the servers and compares. `None` without `--against`.
-pub fn run(args: &AgainstArgs, settings: Option<&Settings>) -> Option<Against> {
-    let against = args.against.as_deref()?;
-    let list = match ConnectString::parse(against) {
-        Ok(list) => list,
-        Err(e) => return Some(Against { servers: Vec::new(), lines: vec![Line::differs(e.to_string())] }),
+/// Asks the servers and compares. `None` without `--against` and `--server`.
+pub fn run(args: &AgainstArgs, connection: &Connection, settings: Option<&Settings>) -> Option<Against> {
+    args.against.as_ref().or(args.connection.server.as_ref())?;
+    let failed =
+        |error: ClientError| Against { servers: Vec::new(), lines: vec![Line::differs(error.to_string())] };
+    Some(compare(&args.plan, connection, settings).unwrap_or_else(failed))
+}
+
+fn compare(
+    plan: &Plan,
+    connection: &Connection,
+    settings: Option<&Settings>,
+) -> Result<Against, ClientError> {
+    if connection.settings().is_none() && connection.named_servers()?.is_empty() {
+        return Err(ClientError::Config(
+            "this configuration has errors, so its members are not known".to_owned(),
+        ));
+    }
+    let addresses = ConnectString::parse(&connection.connect_string())?.servers;
+    let servers =
+        Prober::new(connection.connector(connection.transport(&addresses))?, WORD).details(&addresses);
+    let serving: Vec<HostPort> = addresses
+        .into_iter()
+        .zip(&servers)
+        .filter(|(_, probe)| probe.trouble.is_none())
+        .map(|(address, _)| address)
+        .collect();
+    let members = if serving.is_empty() {
+        Err("no server is serving".to_owned())
+    } else {
+        read_members(connection, &join(&serving))
     };
-    let servers: Vec<Seen> = list.servers.iter().map(|s| ask(&s.host, s.port)).collect();
-    let members = members(args, against);
-    let lines = judge::judge(settings, &servers, &members);
-    Some(Against { servers, lines })
-}
-
-/// Asks one server its words.
-fn ask(host: &str, port: u16) -> Seen {
-    let mut seen = Seen { server: format!("{host}:{port}"), ..Seen::default() };
-    let word = |word: &str| four_letter_word(host, port, word, WORD);
-    match word("srvr") {
-        Ok(answer) => seen.srvr = pairs(&answer, ": "),
-        Err(e) => {
-            seen.trouble = Some(format!("does not answer: {e}"));
-            return seen;
-        }
-    }
-    if !seen.srvr.contains_key("Mode") {
-        seen.trouble = Some("runs and does not serve".to_owned());
-    }
-    // A word that is not in the whitelist is answered with a sentence: no pairs.
-    seen.conf = word("conf").map(|answer| pairs(&answer, "=")).unwrap_or_default();
-    seen.mntr = word("mntr").map(|answer| pairs(&answer, "\t")).unwrap_or_default();
-    seen
-}
-
-/// The members by the configuration node, or why it could not be read. `None`: there is no such node before 3.5.
-fn members(args: &AgainstArgs, servers: &str) -> Result<Option<Ensemble>, String> {
-    let read = || -> Result<Vec<u8>, ClientError> {
-        let mut config = ClientConfig::new(servers)?.timeout(SESSION);
-        let login = LoginOptions {
-            keytab: args.keytab.clone(),
-            ccache: args.ccache.clone(),
-            principal: args.principal.clone(),
-            server_principal: args.server_principal.clone(),
-            ..LoginOptions::default()
-        };
-        let outward = login.outward(&|path: &Path| std::fs::read(path))?;
-        config.sasl = outward.map(|outward| Arc::new(OutwardSasl::new(outward)) as _);
-        let (client, _events) = Blocking::connect(config)?;
-        let answer = client.wait(client.client().config(false));
-        client.close();
-        Ok(answer?.0.unwrap_or_default().to_vec())
-    };
-    match read() {
-        Ok(bytes) => parse(&String::from_utf8_lossy(&bytes)).map(Some),
-        Err(ClientError::Refused { code: Code::NoNode, .. }) => Ok(None),
-        Err(e) => Err(format!("the configuration node cannot be read: {e}")),
-    }
-}
-
-/// Members in the text of a configuration node.
-fn parse(text: &str) -> Result<Ensemble, String> {
-    let place = Place::whole("the configuration node");
-    let entries: Vec<(&str, &str)> = text.lines().filter_map(|line| line.split_once('=')).collect();
-    let mut findings = Findings::default();
-    let ensemble = Ensemble::read(entries.iter().map(|(k, v)| (*k, *v, &place)), true, &mut findings);
-    match findings.iter().next() {
-        Some(finding) => Err(plain(&finding.to_string())),
-        None => Ok(ensemble),
-    }
+    let members = members.or_else(|why| servers.iter().find_map(Probe::membership).map(Some).ok_or(why));
+    let lines = judge::judge(settings, &servers, &members, plan);
+    Ok(Against { servers, lines })
 }
 
 #[cfg(test)]

@@ -2,8 +2,10 @@
 
 use super::judge::{Weight, judge};
 use super::*;
+use crate::cli::connection::probe::{Trouble, parse_members as parse};
+use crate::client::pairs;
 use crate::config::Settings;
-use crate::config::quorum::parse_member;
+use crate::config::quorum::{Ensemble, parse_member};
 
 fn settings(my_id: Option<u64>, members: &[&str]) -> Settings {
     let mut settings = Settings::default();
@@ -16,14 +18,14 @@ fn settings(my_id: Option<u64>, members: &[&str]) -> Settings {
     settings
 }
 
-fn seen(server: &str, mode: &str, zxid: &str) -> Seen {
+fn seen(server: &str, mode: &str, zxid: &str) -> Probe {
     let map =
         |pairs: &[(&str, &str)]| pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-    let mut seen = Seen {
+    let mut seen = Probe {
         server: server.to_owned(),
         srvr: map(&[("Mode", mode), ("Zxid", zxid), ("Zookeeper version", "3.9.5")]),
         conf: map(&[("tickTime", "2000"), ("initLimit", "10"), ("syncLimit", "5")]),
-        ..Seen::default()
+        ..Probe::default()
     };
     if mode == "leader" {
         seen.mntr = map(&[("zk_synced_followers", "2")]);
@@ -33,7 +35,7 @@ fn seen(server: &str, mode: &str, zxid: &str) -> Seen {
 
 const MEMBERS: [&str; 3] = ["a:2888:3888", "b:2888:3888", "c:2888:3888"];
 
-fn three() -> Vec<Seen> {
+fn three() -> Vec<Probe> {
     vec![
         seen("a:2181", "follower", "0x200000007"),
         seen("b:2181", "leader", "0x200000009"),
@@ -47,8 +49,21 @@ fn node(members: &[&str]) -> Result<Option<Ensemble>, String> {
     parse(&(lines.join("\n") + "\nversion=100000000")).map(Some)
 }
 
-fn said(settings: &Settings, servers: &[Seen], members: &Result<Option<Ensemble>, String>) -> (bool, String) {
-    let against = Against { servers: servers.to_vec(), lines: judge(Some(settings), servers, members) };
+fn said(
+    settings: &Settings,
+    servers: &[Probe],
+    members: &Result<Option<Ensemble>, String>,
+) -> (bool, String) {
+    said_with(&Plan::default(), settings, servers, members)
+}
+
+fn said_with(
+    plan: &Plan,
+    settings: &Settings,
+    servers: &[Probe],
+    members: &Result<Option<Ensemble>, String>,
+) -> (bool, String) {
+    let against = Against { servers: servers.to_vec(), lines: judge(Some(settings), servers, members, plan) };
     let mut out = Vec::new();
     against.print(&mut out).unwrap();
     (against.agrees(), String::from_utf8(out).unwrap())
@@ -78,7 +93,7 @@ fn each_difference_is_told_and_forbids_to_go_on() {
     let mut other = good.clone();
     other.quorum.sync_limit = 7;
     let mut lost = three();
-    lost[0].trouble = Some("does not answer: refused".to_owned());
+    lost[0].trouble = Some(Trouble::Unreachable("refused".to_owned()));
     lost[0].srvr.clear();
     let mut lagging = three();
     lagging[1].mntr.insert("zk_synced_followers".to_owned(), "1".to_owned());
@@ -114,6 +129,48 @@ fn a_configuration_fits_while_its_second_site_is_active() {
     assert!(fits && text.contains("the second site is active"), "{text}");
 }
 
+fn dead(server: &str) -> Probe {
+    Probe {
+        server: server.to_owned(),
+        trouble: Some(Trouble::Unreachable("refused".to_owned())),
+        ..Probe::default()
+    }
+}
+
+#[test]
+fn planned_additions_fit_and_others_do_not() {
+    let five = [&MEMBERS[..], &["d:2888:3888", "e:2888:3888"]].concat();
+    let servers = [three(), vec![dead("d:2181")]].concat();
+    let adding = |ids: &[u64], members: &[&str]| {
+        let plan = Plan { adding: ids.to_vec(), ..Plan::default() };
+        said_with(&plan, &settings(Some(4), members), &servers, &node(&MEMBERS))
+    };
+    let (fits, text) = adding(&[4], &five[..4]);
+    assert!(fits && text.contains("which joins") && !text.contains("separate quorums"), "{text}");
+    let (fits, text) = adding(&[4, 5], &five);
+    assert!(fits && text.contains("separate quorums"), "{text}");
+    let (fits, text) = adding(&[4], &five);
+    assert!(!fits && text.contains("pass --adding 5"), "{text}");
+    let (fits, text) = adding(&[4, 5], &five[..4]);
+    assert!(!fits && text.contains("does not list it"), "{text}");
+}
+
+#[test]
+fn only_the_member_that_leaves_may_be_down() {
+    let mut servers = three();
+    servers[1].mntr.insert("zk_synced_followers".to_owned(), "1".to_owned());
+    servers[2] = dead("c:2181");
+    let removing = Plan { removing: vec![3], ..Plan::default() };
+    let replacing = Plan { replacing: vec![3], ..Plan::default() };
+    let smaller = settings(Some(1), &MEMBERS[..2]);
+    let moved = settings(Some(3), &[MEMBERS[0], MEMBERS[1], "x:2888:3888"]);
+    let fits = |plan, settings, servers: &[Probe]| said_with(plan, settings, servers, &node(&MEMBERS)).0;
+    assert!(fits(&removing, &smaller, &servers) && fits(&replacing, &moved, &servers));
+    assert!(!fits(&removing, &moved, &servers) && !fits(&replacing, &smaller, &servers));
+    servers[0] = dead("a:2181");
+    assert!(!fits(&removing, &smaller, &servers));
+}
+
 #[test]
 fn what_could_not_be_asked_is_a_note() {
     let mut servers = three();
@@ -121,12 +178,12 @@ fn what_could_not_be_asked_is_a_note() {
         seen.conf.clear();
         seen.mntr.clear();
     }
-    let lines = judge(Some(&settings(None, &MEMBERS)), &servers[..2], &node(&MEMBERS));
+    let lines = judge(Some(&settings(None, &MEMBERS)), &servers[..2], &node(&MEMBERS), &Plan::default());
     let notes: Vec<&str> =
         lines.iter().filter(|l| l.weight == Weight::Note).map(|l| l.text.as_str()).collect();
     assert_eq!(notes.len(), 4, "{lines:?}");
     assert!(lines.iter().all(|l| l.weight != Weight::Differs), "{lines:?}");
-    let nothing = judge(None, &three(), &node(&MEMBERS));
+    let nothing = judge(None, &three(), &node(&MEMBERS), &Plan::default());
     assert!(nothing.iter().any(|l| l.weight == Weight::Differs));
 }
 

@@ -1,0 +1,117 @@
+//! Where the members of an ensemble accept clients.
+//!
+//! A server line may name a member's plain client port, but never its TLS port. A member without a port in its line is
+//! assumed to use the same port as the local one. Members that share a host cannot do that, and their ports are never
+//! guessed.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use crate::client::HostPort;
+use crate::config::Settings;
+use crate::config::quorum::{Ensemble, Member};
+
+/// How a client port is reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Transport {
+    Plain,
+    Tls,
+}
+
+impl Transport {
+    /// TLS if the configuration has no plain port, or if all of `servers` are named with its secure port.
+    pub(super) fn of(settings: &Settings, servers: &[HostPort]) -> Transport {
+        let Some(secure) = settings.client.secure_client_port else { return Transport::Plain };
+        let names_secure_port = !servers.is_empty() && servers.iter().all(|server| server.port == secure);
+        if settings.client.client_port.is_none() || names_secure_port {
+            Transport::Tls
+        } else {
+            Transport::Plain
+        }
+    }
+
+    /// The local member's port for this transport, and the address to which it is bound.
+    fn listener(self, settings: &Settings) -> Option<(u16, Option<&str>)> {
+        let client = &settings.client;
+        let plain = client.client_port.map(|port| (port, client.client_port_address.as_deref()));
+        let secure =
+            client.secure_client_port.map(|port| (port, client.secure_client_port_address.as_deref()));
+        match self {
+            Transport::Plain => plain,
+            Transport::Tls => secure.or(plain.filter(|_| client.port_unification)),
+        }
+    }
+}
+
+fn is_wildcard(host: &str) -> bool {
+    host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
+}
+
+fn host_of(member: &Member) -> Option<&str> {
+    member.addresses.first().map(|address| address.host.as_str())
+}
+
+/// The address of the local member.
+fn own(settings: &Settings, transport: Transport) -> Option<HostPort> {
+    let (port, bound) = transport.listener(settings)?;
+    let bound = bound.filter(|host| !is_wildcard(host));
+    let line = settings.quorum.my_id.and_then(|id| settings.quorum.ensemble.members.get(&id));
+    let name = line.and_then(host_of);
+    // A certificate is issued for the host's name, and rarely for the address to which the port is bound.
+    let is_external = |host: &str| host.parse::<IpAddr>().is_ok_and(|address| !address.is_loopback());
+    let prefers_name = transport == Transport::Tls && bound.is_some_and(is_external);
+    let host = if prefers_name { name.or(bound) } else { bound.or(name) };
+    Some(HostPort { host: host.unwrap_or("localhost").to_owned(), port })
+}
+
+/// The client addresses of those members of `ensemble` for which one is known. `usual_port` takes the place of the
+/// local member's port.
+pub fn member_addresses(
+    ensemble: &Ensemble,
+    settings: Option<&Settings>,
+    transport: Transport,
+    usual_port: Option<u16>,
+) -> BTreeMap<u64, HostPort> {
+    let own = settings.and_then(|settings| own(settings, transport));
+    let my_id = settings.and_then(|settings| settings.quorum.my_id);
+    let usual_port = usual_port.or(own.as_ref().map(|own| own.port));
+    let address_of = |id: u64, member: &Member| {
+        if Some(id) == my_id && own.is_some() {
+            return own.clone();
+        }
+        let host = host_of(member)?;
+        if let Some(client) = member.client.as_ref().filter(|_| transport == Transport::Plain) {
+            let host = if is_wildcard(&client.host) { host } else { &client.host };
+            return Some(HostPort { host: host.to_owned(), port: client.port });
+        }
+        let is_shared = ensemble.members.values().filter(|other| host_of(other) == Some(host)).count() > 1;
+        usual_port.filter(|_| !is_shared).map(|port| HostPort { host: host.to_owned(), port })
+    };
+    ensemble.members.iter().filter_map(|(id, member)| Some((*id, address_of(*id, member)?))).collect()
+}
+
+/// The local member, followed by the other members whose addresses are known.
+pub(super) fn all(settings: &Settings, transport: Transport) -> Vec<HostPort> {
+    let own = own(settings, transport);
+    let members = member_addresses(&settings.quorum.ensemble, Some(settings), transport, None);
+    let others = members.into_values().filter(|address| Some(address) != own.as_ref());
+    own.clone().into_iter().chain(others).collect()
+}
+
+/// The member of `ensemble` that accepts clients at `address`, if the server lines leave no doubt.
+pub fn identify(ensemble: &Ensemble, address: &HostPort) -> Option<u64> {
+    let is_host = |host: &str| host.eq_ignore_ascii_case(&address.host);
+    let on_host: Vec<(&u64, &Member)> = ensemble
+        .members
+        .iter()
+        .filter(|(_, member)| {
+            member.addresses.iter().any(|own| is_host(&own.host))
+                || member.client.as_ref().is_some_and(|client| is_host(&client.host))
+        })
+        .collect();
+    if let [(id, _)] = on_host.as_slice() {
+        return Some(**id);
+    }
+    let has_port = |member: &Member| member.client.as_ref().is_some_and(|client| client.port == address.port);
+    on_host.into_iter().find(|(_, member)| has_port(member)).map(|(id, _)| *id)
+}

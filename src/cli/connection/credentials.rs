@@ -1,0 +1,105 @@
+//! The credentials of a command: those that the user gave, or those that a member's configuration leads to.
+
+use std::path::{Path, PathBuf};
+
+use crate::client::{ClientError, LoginOptions};
+use crate::config::jaas::Section;
+use crate::config::{Secret, Settings};
+use crate::kerberos::initiator::Outward;
+use crate::kerberos::{keytab, keytab_of};
+
+const JAAS_FILE: &str = "java.security.auth.login.config";
+const SERVICE: &str = "zookeeper.sasl.client.username";
+const SERVER_PRINCIPAL: &str = "zookeeper.server.principal";
+
+/// The SASL authentication of a session; `None` for an anonymous one.
+pub(super) fn outward(
+    given: &LoginOptions,
+    settings: Option<&Settings>,
+) -> Result<Option<Outward>, ClientError> {
+    let read = |path: &Path| std::fs::read(path);
+    let Some(settings) = settings else { return given.outward(&read) };
+    let mut login = given.clone();
+    let identity = ServerIdentity::of(settings);
+    if let Some(identity) = &identity {
+        set_default(&mut login, SERVICE, identity.service());
+    }
+    let is_disabled =
+        given.property("zookeeper.sasl.client").is_some_and(|on| !on.eq_ignore_ascii_case("true"));
+    let outward = login.outward(&read)?;
+    if outward.is_some() || is_disabled || !requires_sasl(settings) {
+        return Ok(outward);
+    }
+    let has_client_section = settings.jaas.as_ref().is_some_and(|jaas| jaas.section("Client").is_some());
+    match (&settings.auth.login_config, &identity) {
+        (Some(file), _) if has_client_section => set_default(&mut login, JAAS_FILE, &file.to_string_lossy()),
+        (_, Some(identity)) => identity.lend(&mut login, settings),
+        (_, None) => {}
+    }
+    login.outward(&read)
+}
+
+fn set_default(login: &mut LoginOptions, property: &str, value: &str) {
+    login.properties.entry(property.to_owned()).or_insert_with(|| Secret::new(value));
+}
+
+fn requires_sasl(settings: &Settings) -> bool {
+    let auth = &settings.auth;
+    auth.session_require_client_sasl_auth
+        || (auth.enforce_auth_enabled && auth.enforce_auth_schemes.iter().any(|scheme| scheme == "sasl"))
+}
+
+/// The Kerberos identity with which a server accepts clients.
+struct ServerIdentity {
+    keytab: PathBuf,
+    /// A full principal, or only its first component.
+    principal: String,
+}
+
+impl ServerIdentity {
+    fn of(settings: &Settings) -> Option<ServerIdentity> {
+        let auth = &settings.auth;
+        let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&auth.sasl_serverconfig));
+        let (keytab, principal) = match section.and_then(Section::kerberos) {
+            Some(module) => (keytab_of(&module)?, module.principal),
+            None => (auth.kerberos_keytab.clone()?, auth.kerberos_principal.clone()),
+        };
+        let principal = principal.filter(|name| name != "*").unwrap_or_else(|| "zookeeper".to_owned());
+        Some(ServerIdentity { keytab, principal })
+    }
+
+    fn service(&self) -> &str {
+        self.principal.split(['/', '@']).next().unwrap_or_default()
+    }
+
+    /// The full principal; `None` if this user cannot read a key for it.
+    fn readable_principal(&self) -> Option<String> {
+        let keytab = keytab::read(&self.keytab).ok()?;
+        let entry = keytab.named(&self.principal).or_else(|| keytab.of_service(self.service()).next())?;
+        Some(entry.principal())
+    }
+
+    /// Makes `login` authenticate as the server, or with the user's own tickets if the keytab is not readable.
+    fn lend(&self, login: &mut LoginOptions, settings: &Settings) {
+        let Some(principal) = self.readable_principal() else {
+            login.kerberos = true;
+            return;
+        };
+        if is_shared(&principal, settings) {
+            set_default(login, SERVER_PRINCIPAL, &principal);
+        }
+        login.keytab = Some(self.keytab.clone());
+        login.principal = Some(principal);
+    }
+}
+
+/// Whether `principal` is not named after a member's host. All members then have the same one, as on MRS.
+pub(super) fn is_shared(principal: &str, settings: &Settings) -> bool {
+    let name = principal.split('@').next().unwrap_or_default();
+    let Some((_, instance)) = name.split_once('/') else { return true };
+    let is_named_after = |host: &str| {
+        instance.eq_ignore_ascii_case(host) || instance.split('.').next().is_some_and(|short| short == host)
+    };
+    let mut addresses = settings.quorum.ensemble.members.values().flat_map(|member| &member.addresses);
+    !addresses.any(|address| is_named_after(&address.host))
+}

@@ -1,0 +1,121 @@
+//! `oxkeeper status`: the state of one server, as `zkServer.sh status` prints it, or of the whole ensemble.
+//!
+//! For the ensemble, [`survey`] asks the members, [`report`] draws the conclusions without any I/O, and [`table`] prints
+//! them.
+
+mod member;
+mod report;
+mod survey;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use super::connection::{ConnectionArgs, HEADING};
+use super::output;
+use crate::client::{ConnectString, HostPort};
+use crate::config::EXIT_BAD_CONFIG;
+use report::Report;
+use survey::{Request, SurveyError};
+
+const TIMEOUT_SECONDS: u64 = 5;
+
+/// Show the state of one server or of the whole ensemble
+///
+/// Without --ensemble, prints what zkServer.sh status prints, and exits with status 0 if the server is serving. With
+/// --ensemble, lists each member's role, site, lag, version and problems, and exits with status 0 if there is no problem,
+/// 1 if there is one, and 2 if the members could not be determined.
+#[derive(Debug, Clone, Default, Args)]
+#[command(after_help = "Examples:
+  oxkeeper status --config /etc/oxkeeper/zoo.cfg
+  oxkeeper status --ensemble --config /etc/oxkeeper/zoo.cfg
+  oxkeeper status --safe-to-stop 2 --config /etc/oxkeeper/zoo.cfg
+  oxkeeper status --json --server zk1:2281 --tls-ca ca.pem --kerberos")]
+pub struct StatusArgs {
+    /// The same as --config; further arguments are ignored, as by zkServer.sh
+    #[arg(value_name = "ZOO_CFG", conflicts_with = "config")]
+    arguments: Vec<PathBuf>,
+    /// Show all members
+    #[arg(long)]
+    ensemble: bool,
+    /// Exit with status 0 only if this member can be stopped now; implies --ensemble
+    #[arg(long, value_name = "ID")]
+    safe_to_stop: Option<u64>,
+    /// Print JSON; implies --ensemble
+    #[arg(long)]
+    json: bool,
+    /// A member's client address, if the configuration does not show it; implies --ensemble
+    #[arg(long, value_name = "ID=HOST:PORT", value_delimiter = ',', value_parser = parse_member)]
+    member: Vec<(u64, HostPort)>,
+    /// Time that a server has for each answer
+    #[arg(long, value_name = "SECONDS", default_value_t = TIMEOUT_SECONDS, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    timeout: u64,
+    /// Take addresses, TLS and Kerberos settings from this zoo.cfg [default: the installed one]
+    #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
+    config: Option<PathBuf>,
+    /// Set a property of Java's client
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = HEADING)]
+    property: Vec<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+fn parse_member(text: &str) -> Result<(u64, HostPort), String> {
+    let parse = || {
+        let (id, address) = text.split_once('=')?;
+        Some((id.parse().ok()?, ConnectString::parse(address).ok()?.servers.pop()?))
+    };
+    parse().ok_or_else(|| "write it as 2=zk2:2281".to_owned())
+}
+
+/// Runs `oxkeeper status`; returns the exit code.
+pub fn run(args: &StatusArgs) -> i32 {
+    let named = args.config.as_ref().or(args.arguments.first()).cloned();
+    let config = named.or_else(|| args.connection.server.is_none().then(member::default_config));
+    let timeout = Duration::from_secs(args.timeout);
+    if !(args.ensemble || args.json || args.safe_to_stop.is_some() || !args.member.is_empty()) {
+        return member::run(config.as_deref(), &args.connection, &args.property, timeout);
+    }
+    let request = Request {
+        addresses: args.member.iter().cloned().collect(),
+        timeout,
+        confirms_members: args.safe_to_stop.is_some(),
+    };
+    let connection = args.connection.resolve(config.as_deref(), &args.property).map_err(SurveyError::from);
+    let report = connection
+        .and_then(|connection| survey::run(&connection, &request))
+        .map_err(|error| error.to_string())
+        .and_then(|survey| Report::new(&survey, args.safe_to_stop).map_err(|error| error.to_string()));
+    match report {
+        Ok(report) => {
+            // A closed pipe does not change the verdict.
+            let _ = print(&report, args.json);
+            report.exit_code()
+        }
+        Err(why) => {
+            eprintln!("oxkeeper status: {why}");
+            EXIT_BAD_CONFIG
+        }
+    }
+}
+
+/// `zkServer.sh status` for the server of `config`; returns the exit code.
+pub fn of_server(config: PathBuf) -> i32 {
+    run(&StatusArgs { config: Some(config), timeout: TIMEOUT_SECONDS, ..StatusArgs::default() })
+}
+
+fn print(report: &Report, json: bool) -> io::Result<()> {
+    let mut out = output::stdout();
+    if json {
+        serde_json::to_writer_pretty(&mut out, report)?;
+        writeln!(out)?;
+    } else {
+        table::print(report, &mut out)?;
+    }
+    out.flush()
+}

@@ -1,0 +1,363 @@
+//! What the answers of the members mean: their problems, and whether one of them can be stopped.
+//!
+//! # Invariants
+//!
+//! * A member counts towards a quorum only if it has reported that it is in sync. Anything unknown counts against
+//!   stopping a member.
+//! * Quorums are decided by [`Quorum`], the rule that the servers use.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::survey::{CATCH_UP, MemberSource, Sites, Survey, lag};
+use crate::cli::connection::probe::{Probe, Trouble};
+use crate::config::quorum::{Ensemble, MemberKind};
+use crate::types::Zxid;
+use crate::zab::Quorum;
+use crate::zab::quorum::server_id;
+
+/// Metrics that mean that a member cannot be relied on for a quorum while they are above zero.
+const DISABLING: [(&str, &str); 5] = [
+    ("oxkeeper_disk_stalled", "its disk does not respond"),
+    ("unrecoverable_error_count", "its storage has failed"),
+    ("oxkeeper_relearning", "it has no data that it can trust, and waits for a leader"),
+    ("oxkeeper_leader_refused", "it refuses a leader that lacks committed transactions"),
+    ("oxkeeper_site_unconfirmed", "it does not vote, because the other site may have been promoted"),
+];
+
+/// Metrics that need an operator's attention while they are above zero.
+const WARNING: [(&str, &str); 2] = [
+    ("oxkeeper_audit_unwritable", "its audit log cannot be written"),
+    ("oxkeeper_damaged_sets_kept", "it has set damaged files aside"),
+];
+
+/// What a member is doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Role {
+    Leader,
+    Follower,
+    Observer,
+    Standalone,
+    ReadOnly,
+    NotServing,
+    Unreachable,
+    /// Its address is not known, or it reports a mode that is not.
+    Unknown,
+}
+
+impl Role {
+    fn of(probe: &Probe) -> Role {
+        match (&probe.trouble, probe.mode()) {
+            (Some(Trouble::Unreachable(_)), _) => Role::Unreachable,
+            (Some(Trouble::NotServing), _) => Role::NotServing,
+            (None, "leader") => Role::Leader,
+            (None, "follower") => Role::Follower,
+            (None, "observer") => Role::Observer,
+            (None, "standalone") => Role::Standalone,
+            (None, "read-only") => Role::ReadOnly,
+            (None, _) => Role::Unknown,
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Role::Leader => "leader",
+            Role::Follower => "follower",
+            Role::Observer => "observer",
+            Role::Standalone => "standalone",
+            Role::ReadOnly => "read-only",
+            Role::NotServing => "not-serving",
+            Role::Unreachable => "unreachable",
+            Role::Unknown => "unknown",
+        }
+    }
+}
+
+/// A member's site in an ensemble that has two.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Site {
+    Active,
+    Standby,
+}
+
+/// One row of the table.
+#[derive(Debug, Clone, Serialize)]
+pub struct MemberReport {
+    pub id: u64,
+    pub address: Option<String>,
+    pub role: Role,
+    pub voter: bool,
+    pub site: Option<Site>,
+    pub zxid: Option<String>,
+    /// Transactions of the leader that the member had not applied after [`CATCH_UP`].
+    pub lag: Option<u64>,
+    pub in_sync: bool,
+    pub version: Option<String>,
+    pub problems: Vec<String>,
+}
+
+/// Whether a member can be stopped now.
+#[derive(Debug, Clone, Serialize)]
+pub struct StopVerdict {
+    pub id: u64,
+    pub safe: bool,
+    pub reason: String,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("there is no member {0}")]
+pub struct NoSuchMember(u64);
+
+/// The state of an ensemble.
+#[derive(Debug, Clone, Serialize)]
+pub struct Report {
+    pub healthy: bool,
+    pub leader: Option<u64>,
+    pub members: Vec<MemberReport>,
+    /// Problems of the ensemble as a whole.
+    pub problems: Vec<String>,
+    /// The members of which any one can be stopped now.
+    pub can_stop: Vec<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub safe_to_stop: Option<StopVerdict>,
+}
+
+impl Report {
+    /// Evaluates `survey`, with a verdict on stopping the member `to_stop`.
+    pub fn new(survey: &Survey, to_stop: Option<u64>) -> Result<Report, NoSuchMember> {
+        let assessment = Assessment::new(survey);
+        if let Some(id) = to_stop.filter(|id| assessment.members.iter().all(|member| member.id != *id)) {
+            return Err(NoSuchMember(id));
+        }
+        let problems = assessment.problems();
+        let ids = assessment.members.iter().map(|member| member.id);
+        Ok(Report {
+            healthy: problems.is_empty()
+                && assessment.members.iter().all(|member| member.problems.is_empty()),
+            leader: assessment.leader,
+            problems,
+            can_stop: ids.filter(|id| assessment.stop_verdict(*id).safe).collect(),
+            safe_to_stop: to_stop.map(|id| assessment.stop_verdict(id)),
+            members: assessment.members,
+        })
+    }
+
+    pub fn exit_code(&self) -> i32 {
+        i32::from(!self.safe_to_stop.as_ref().map_or(self.healthy, |verdict| verdict.safe))
+    }
+}
+
+struct Assessment<'a> {
+    survey: &'a Survey,
+    /// The members with the roles that they have now.
+    ensemble: Ensemble,
+    /// The members of the standby site.
+    standby: BTreeSet<u64>,
+    leader: Option<u64>,
+    members: Vec<MemberReport>,
+}
+
+impl<'a> Assessment<'a> {
+    fn new(survey: &'a Survey) -> Self {
+        let (ensemble, standby) = current_sites(survey);
+        let leaders = with_role(survey, Role::Leader);
+        let leader = leaders.first().copied().filter(|_| leaders.len() == 1);
+        let mut assessment = Assessment { survey, ensemble, standby, leader, members: Vec::new() };
+        let ids: BTreeSet<u64> =
+            survey.ensemble.members.keys().chain(survey.probes.keys()).copied().collect();
+        assessment.members = ids.into_iter().map(|id| assessment.member(id)).collect();
+        assessment
+    }
+
+    fn is_standalone(&self) -> bool {
+        self.ensemble.members.is_empty()
+    }
+
+    fn member(&self, id: u64) -> MemberReport {
+        let voter = self.ensemble.members.get(&id).is_none_or(|line| line.role == MemberKind::Participant);
+        let site = if self.standby.contains(&id) {
+            Some(Site::Standby)
+        } else {
+            (voter && !self.standby.is_empty()).then_some(Site::Active)
+        };
+        let Some(probe) = self.survey.probes.get(&id) else {
+            let problem = format!("its client address is not known; pass --member {id}=HOST:PORT");
+            return MemberReport {
+                id,
+                address: None,
+                role: Role::Unknown,
+                voter,
+                site,
+                zxid: None,
+                lag: None,
+                in_sync: false,
+                version: None,
+                problems: vec![problem],
+            };
+        };
+        let lag = self.leader_zxid().zip(probe.zxid()).map(|(leader, member)| lag(leader, member));
+        let mut problems = self.disabling_problems(id, voter, probe, lag);
+        let in_sync = problems.is_empty() && (lag.is_some() || self.is_standalone());
+        problems.extend(raised(probe, &WARNING));
+        MemberReport {
+            id,
+            address: Some(probe.server.clone()),
+            role: Role::of(probe),
+            voter,
+            site,
+            zxid: probe.zxid().map(|zxid| zxid.to_string()),
+            lag,
+            in_sync,
+            version: probe.srvr.get("Zookeeper version").map(|text| short_version(text)),
+            problems,
+        }
+    }
+
+    fn leader_zxid(&self) -> Option<Zxid> {
+        self.survey.probes.get(&self.leader?)?.zxid()
+    }
+
+    /// The reasons why a member cannot be relied on.
+    fn disabling_problems(&self, id: u64, voter: bool, probe: &Probe, lag: Option<u64>) -> Vec<String> {
+        let mut problems = Vec::new();
+        let role = Role::of(probe);
+        let (expected, configured): (&[Role], &str) = match (self.is_standalone(), voter) {
+            (true, _) => (&[Role::Standalone], "a standalone server"),
+            (false, true) => (&[Role::Leader, Role::Follower], "a voter"),
+            (false, false) => (&[Role::Observer], "an observer"),
+        };
+        if let Some(trouble) = &probe.trouble {
+            problems.push(trouble.to_string());
+        } else if !expected.contains(&role) {
+            problems.push(format!("is configured as {configured}, but its mode is {}", probe.mode()));
+        }
+        if let Some(other) = probe.server_id().filter(|other| *other != id && !self.is_standalone()) {
+            problems.push(format!("member {other} answers at its address"));
+        }
+        if let Some(lag @ 1..) = lag {
+            problems.push(format!("is {lag} transactions behind the leader after {} s", CATCH_UP.as_secs()));
+        }
+        if self.leader_zxid().zip(probe.zxid()).is_some_and(|(leader, own)| own.epoch() > leader.epoch()) {
+            problems.push("is in a later epoch than the leader".to_owned());
+        }
+        problems.extend(raised(probe, &DISABLING));
+        problems
+    }
+
+    fn in_sync(&self) -> BTreeSet<u64> {
+        self.members.iter().filter(|member| member.in_sync).map(|member| member.id).collect()
+    }
+
+    fn is_quorum(&self, ids: &BTreeSet<u64>) -> bool {
+        Quorum::new(&self.ensemble).holds(&ids.iter().copied().map(server_id).collect())
+    }
+
+    /// Whether `ids` contain enough of the standby site for a promotion.
+    fn can_promote(&self, ids: &BTreeSet<u64>) -> bool {
+        self.standby.intersection(ids).count() > self.standby.len() / 2
+    }
+
+    /// The reason why the answers cannot be trusted for a decision.
+    fn doubt(&self) -> Option<String> {
+        let leaders = with_role(self.survey, Role::Leader);
+        let leader = match leaders.as_slice() {
+            [] => return Some("no member reports that it is the leader".to_owned()),
+            [leader] => leader,
+            _ => return Some(format!("members {} each report that they are the leader", list(&leaders))),
+        };
+        if let MemberSource::Unconfirmed(why) = &self.survey.source {
+            return Some(format!("the members in zoo.cfg may be outdated, and {why}"));
+        }
+        let followers = self.members.iter().filter(|member| member.in_sync && member.role == Role::Follower);
+        let followers = followers.count() as u64;
+        let confirmed = self.survey.probes[leader].metric("synced_followers")?;
+        (confirmed < followers).then(|| {
+            format!("{followers} members report that they follow, but the leader counts {confirmed}")
+        })
+    }
+
+    fn problems(&self) -> Vec<String> {
+        if self.is_standalone() {
+            return Vec::new();
+        }
+        let mut problems: Vec<String> = self.doubt().into_iter().collect();
+        let in_sync = self.in_sync();
+        if self.leader.is_some() && !self.is_quorum(&in_sync) {
+            problems.push("the voters that are known to be in sync are not a quorum".to_owned());
+        }
+        if self.leader.is_some() && !self.standby.is_empty() && !self.can_promote(&in_sync) {
+            problems.push("no majority of the standby site is in sync".to_owned());
+        }
+        problems
+    }
+
+    fn stop_verdict(&self, id: u64) -> StopVerdict {
+        let verdict = |safe, reason: String| StopVerdict { id, safe, reason };
+        if self.is_standalone() {
+            return verdict(false, "it is a standalone server".to_owned());
+        }
+        if let Some(doubt) = self.doubt() {
+            return verdict(false, doubt);
+        }
+        let mut remaining = self.in_sync();
+        remaining.remove(&id);
+        if self.standby.contains(&id) {
+            let site = list(self.standby.intersection(&remaining));
+            return if self.can_promote(&remaining) {
+                verdict(true, format!("the standby site keeps a majority in sync ({site})"))
+            } else {
+                verdict(
+                    false,
+                    format!("the rest of the standby site that is in sync ({site}) is no majority"),
+                )
+            };
+        }
+        let voters: BTreeSet<u64> = self.ensemble.participants().collect();
+        if !voters.contains(&id) {
+            return verdict(true, "it is an observer".to_owned());
+        }
+        let rest = list(voters.intersection(&remaining));
+        if !self.is_quorum(&remaining) {
+            return verdict(false, format!("the other voters that are in sync ({rest}) are not a quorum"));
+        }
+        let handover = if self.leader == Some(id) { "; one of them becomes the leader" } else { "" };
+        verdict(true, format!("the other voters that are in sync ({rest}) are a quorum{handover}"))
+    }
+}
+
+fn with_role(survey: &Survey, role: Role) -> Vec<u64> {
+    survey.probes.iter().filter(|(_, probe)| Role::of(probe) == role).map(|(id, _)| *id).collect()
+}
+
+/// The members with their current roles, and the standby site. A promotion exchanges the roles of the sites without
+/// changing `zoo.cfg`, so the second site is taken to be active if the ensemble lists it as voting or it has the leader.
+fn current_sites(survey: &Survey) -> (Ensemble, BTreeSet<u64>) {
+    let listed = &survey.ensemble;
+    let Some(Sites { first, second }) = &survey.sites else { return (listed.clone(), BTreeSet::new()) };
+    let is_promoted =
+        listed.participants().chain(with_role(survey, Role::Leader)).any(|id| second.contains(&id));
+    if is_promoted { (listed.promoted(second), first.clone()) } else { (listed.clone(), second.clone()) }
+}
+
+fn raised<'a>(probe: &'a Probe, metrics: &'a [(&str, &str)]) -> impl Iterator<Item = String> + 'a {
+    let is_raised = |name: &str| probe.metric(name).is_some_and(|value| value > 0);
+    metrics.iter().filter(move |(name, _)| is_raised(name)).map(|(_, problem)| (*problem).to_owned())
+}
+
+/// The product and its release, out of the version line of `srvr`.
+fn short_version(line: &str) -> String {
+    let build = line.split(',').next().unwrap_or_default();
+    match build.split_once("-oxkeeper-") {
+        Some((_, release)) => format!("Oxkeeper {release}"),
+        None => format!("ZooKeeper {}", build.split('-').next().unwrap_or_default()),
+    }
+}
+
+/// Ids separated by commas, or "none".
+pub fn list<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
+    let ids: Vec<String> = ids.into_iter().map(u64::to_string).collect();
+    if ids.is_empty() { "none".to_owned() } else { ids.join(", ") }
+}

@@ -1,0 +1,227 @@
+//! Finds the members of an ensemble and asks each one for its state.
+//!
+//! # Invariants
+//!
+//! * An answer is attributed to one member at most, so no server is counted twice towards a quorum.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use crate::cli::connection::probe::{Probe, Prober, read_members};
+use crate::cli::connection::{Connection, Transport, identify, join, member_addresses};
+use crate::client::{ClientError, ConnectString, HostPort};
+use crate::config::quorum::Ensemble;
+use crate::types::Zxid;
+
+/// Time that a member has to apply what the leader had applied. A member that needs longer is lagging.
+pub const CATCH_UP: Duration = Duration::from_secs(2);
+const POLL: Duration = Duration::from_millis(100);
+
+/// What the user asked for.
+pub struct Request {
+    /// The addresses of `--member`.
+    pub addresses: BTreeMap<u64, HostPort>,
+    pub timeout: Duration,
+    /// Whether the list of members is read from the ensemble even if `zoo.cfg` has one.
+    pub confirms_members: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum SurveyError {
+    #[error(transparent)]
+    Connection(#[from] ClientError),
+    #[error("the members are not known: {0}; pass the zoo.cfg of a member with --config")]
+    MembersUnknown(String),
+    #[error("members {0} and {1} have the same address, {2}; correct it with --member")]
+    SameAddress(u64, u64, HostPort),
+}
+
+/// Where the list of members comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MemberSource {
+    Ensemble,
+    /// `zoo.cfg`, where the ensemble was not asked or cannot have been reconfigured.
+    Config,
+    /// `zoo.cfg` of an ensemble that may have been reconfigured, with the reason why the ensemble gave no list.
+    Unconfirmed(String),
+}
+
+/// The members of the two sites, according to `zoo.cfg`.
+#[derive(Debug, Clone)]
+pub struct Sites {
+    pub first: BTreeSet<u64>,
+    pub second: BTreeSet<u64>,
+}
+
+/// The answers of an ensemble.
+#[derive(Debug, Clone)]
+pub struct Survey {
+    /// Empty for a standalone server, whose answer has the id 0.
+    pub ensemble: Ensemble,
+    pub source: MemberSource,
+    /// `None` without a second site, and without a `zoo.cfg`.
+    pub sites: Option<Sites>,
+    /// The answers of the members whose addresses are known.
+    pub probes: BTreeMap<u64, Probe>,
+}
+
+/// Asks the ensemble.
+pub fn run(connection: &Connection, request: &Request) -> Result<Survey, SurveyError> {
+    let named = connection.named_servers()?;
+    let given: Vec<HostPort> = named.iter().chain(request.addresses.values()).cloned().collect();
+    let transport = connection.transport(&given);
+    let prober = Prober::new(connection.connector(transport)?, request.timeout);
+    let mut surveyor = Surveyor { connection, request, transport, named, prober, answers: Vec::new() };
+
+    let settings = connection.settings();
+    let configured = settings.map(|settings| settings.quorum.ensemble.clone()).unwrap_or_default();
+    let mut first = given;
+    first.extend(surveyor.addresses(&configured).into_values());
+    if first.is_empty() {
+        first = ConnectString::parse(&connection.connect_string())?.servers;
+    }
+    surveyor.ask(first);
+
+    let second = settings.map(|settings| settings.quorum.second_site.clone()).filter(|site| !site.is_empty());
+    let sites = second.map(|second| Sites { first: configured.participants().collect(), second });
+    if let Some(probe) = surveyor.standalone() {
+        let probes = BTreeMap::from([(0, probe.clone())]);
+        return Ok(Survey { ensemble: Ensemble::default(), source: MemberSource::Config, sites, probes });
+    }
+    let (ensemble, source) = surveyor.members(configured)?;
+    let addresses = surveyor.addresses(&ensemble);
+    ensure_distinct(&addresses)?;
+    surveyor.ask(addresses.values().cloned());
+    let answer = |(id, address): (&u64, &HostPort)| Some((*id, surveyor.answer(address)?.clone()));
+    let mut probes: BTreeMap<u64, Probe> = addresses.iter().filter_map(answer).collect();
+    measure_lag(&surveyor.prober, &addresses, &mut probes);
+    Ok(Survey { ensemble, source, sites, probes })
+}
+
+struct Surveyor<'a> {
+    connection: &'a Connection,
+    request: &'a Request,
+    transport: Transport,
+    /// The servers of `--server`.
+    named: Vec<HostPort>,
+    prober: Prober,
+    answers: Vec<(HostPort, Probe)>,
+}
+
+impl Surveyor<'_> {
+    fn answer(&self, address: &HostPort) -> Option<&Probe> {
+        self.answers.iter().find(|(asked, _)| asked == address).map(|(_, probe)| probe)
+    }
+
+    /// Asks the addresses that have not been asked yet.
+    fn ask(&mut self, addresses: impl IntoIterator<Item = HostPort>) {
+        let mut new = Vec::new();
+        for address in addresses {
+            if self.answer(&address).is_none() && !new.contains(&address) {
+                new.push(address);
+            }
+        }
+        let probes = self.prober.details(&new);
+        self.answers.extend(new.into_iter().zip(probes));
+    }
+
+    /// The client address of each member. `--member` wins over `--server`, which wins over the server lines.
+    fn addresses(&self, ensemble: &Ensemble) -> BTreeMap<u64, HostPort> {
+        let settings = self.connection.settings();
+        let usual_port = self.named.first().map(|server| server.port).filter(|_| settings.is_none());
+        let mut addresses = member_addresses(ensemble, settings, self.transport, usual_port);
+        for address in &self.named {
+            let id = self.answer(address).and_then(Probe::server_id).or_else(|| identify(ensemble, address));
+            addresses.extend(id.map(|id| (id, address.clone())));
+        }
+        addresses.extend(self.request.addresses.clone());
+        addresses.retain(|id, _| ensemble.members.contains_key(id));
+        addresses
+    }
+
+    /// The answer of the server, unless it is part of an ensemble.
+    fn standalone(&self) -> Option<&Probe> {
+        let (_, probe) = self.answers.first()?;
+        let is_standalone = match self.connection.settings() {
+            Some(settings) => !settings.quorum.is_distributed(),
+            None => probe.mode() == "standalone",
+        };
+        is_standalone.then_some(probe)
+    }
+
+    fn members(&self, configured: Ensemble) -> Result<(Ensemble, MemberSource), SurveyError> {
+        let leader = self.answers.iter().find(|(_, probe)| probe.mode() == "leader");
+        let of_conf = leader.into_iter().chain(&self.answers).find_map(|(_, probe)| probe.membership());
+        let settings = self.connection.settings();
+        let may_be_outdated = settings.is_none_or(|settings| settings.quorum.reconfig_enabled);
+        // Opening a session is a write. In an idle ensemble it makes a follower that has lost the leader fall behind,
+        // so it is worth doing before a member is stopped even if `conf` has listed the members.
+        let opens_session = self.request.confirms_members || (may_be_outdated && of_conf.is_none());
+        let of_znode = opens_session.then(|| self.read_znode());
+        match (of_znode, of_conf) {
+            (Some(Ok(ensemble)), _) | (_, Some(ensemble)) => Ok((ensemble, MemberSource::Ensemble)),
+            (Some(Err(why)), None) if settings.is_none() => Err(SurveyError::MembersUnknown(why)),
+            (Some(Err(why)), None) if may_be_outdated => Ok((configured, MemberSource::Unconfirmed(why))),
+            _ => Ok((configured, MemberSource::Config)),
+        }
+    }
+
+    fn read_znode(&self) -> Result<Ensemble, String> {
+        let serving = self.answers.iter().filter(|(_, probe)| probe.trouble.is_none());
+        let serving: Vec<HostPort> = serving.map(|(address, _)| address.clone()).collect();
+        if serving.is_empty() {
+            let describe = |probe: &Probe| Some(format!("{} {}", probe.server, probe.trouble.as_ref()?));
+            return Err(self.answers.iter().find_map(|(_, probe)| describe(probe)).unwrap_or_default());
+        }
+        let ensemble = read_members(self.connection, &join(&serving))?;
+        ensemble
+            .filter(|ensemble| !ensemble.members.is_empty())
+            .ok_or_else(|| "the servers do not list them".to_owned())
+    }
+}
+
+fn ensure_distinct(addresses: &BTreeMap<u64, HostPort>) -> Result<(), SurveyError> {
+    for (id, address) in addresses {
+        if let Some((other, _)) = addresses.range(..id).find(|(_, other)| *other == address) {
+            return Err(SurveyError::SameAddress(*other, *id, address.clone()));
+        }
+    }
+    Ok(())
+}
+
+/// The number of transactions by which `member` is behind `leader`; a lower bound if their epochs differ.
+pub fn lag(leader: Zxid, member: Zxid) -> u64 {
+    // Until its first transaction a new leader reports the start of its epoch, and its followers the end of an older one.
+    let applied = if member.epoch() < leader.epoch() { 0 } else { member.counter() };
+    if member >= leader { 0 } else { leader.counter().saturating_sub(applied).into() }
+}
+
+/// Takes the leader's current zxid, and asks the members that are behind it again until they have reached it or
+/// [`CATCH_UP`] is over. A single sample would show every member of a busy ensemble as lagging.
+fn measure_lag(prober: &Prober, addresses: &BTreeMap<u64, HostPort>, probes: &mut BTreeMap<u64, Probe>) {
+    let refresh = |ids: &[u64], probes: &mut BTreeMap<u64, Probe>| {
+        let servers: Vec<HostPort> = ids.iter().map(|id| addresses[id].clone()).collect();
+        for (id, fresh) in ids.iter().zip(prober.roles(&servers)) {
+            probes.entry(*id).and_modify(|probe| {
+                probe.srvr = fresh.srvr;
+                probe.trouble = fresh.trouble;
+            });
+        }
+    };
+    let Some((&leader, _)) = probes.iter().find(|(_, probe)| probe.mode() == "leader") else { return };
+    refresh(&[leader], probes);
+    let Some(target) = probes[&leader].zxid() else { return };
+    let deadline = Instant::now() + CATCH_UP;
+    loop {
+        let is_behind = |probe: &Probe| probe.zxid().is_some_and(|zxid| lag(target, zxid) > 0);
+        let behind: Vec<u64> =
+            probes.iter().filter(|(_, probe)| is_behind(probe)).map(|(id, _)| *id).collect();
+        let is_last = Instant::now() >= deadline;
+        refresh(&behind, probes);
+        if is_last || !probes.values().any(is_behind) {
+            return;
+        }
+        sleep(POLL);
+    }
+}

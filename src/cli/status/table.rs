@@ -1,0 +1,54 @@
+//! The state of an ensemble as a table.
+
+use std::io::{self, Write};
+
+use super::report::{MemberReport, Report, Site, list};
+
+const HEADER: [&str; 7] = ["ID", "ADDRESS", "ROLE", "SITE", "ZXID", "LAG", "VERSION"];
+
+pub fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
+    let rows: Vec<[String; 7]> =
+        std::iter::once(HEADER.map(str::to_owned)).chain(report.members.iter().map(cells)).collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let widths: [usize; 7] = std::array::from_fn(width);
+    for row in &rows {
+        let padded: Vec<String> =
+            row.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
+        writeln!(out, "{}", padded.join("  ").trim_end())?;
+    }
+    writeln!(out)?;
+    for member in &report.members {
+        for problem in &member.problems {
+            writeln!(out, "problem: member {}: {problem}", member.id)?;
+        }
+    }
+    for problem in &report.problems {
+        writeln!(out, "problem: {problem}")?;
+    }
+    writeln!(out, "The ensemble is {}.", if report.healthy { "healthy" } else { "NOT healthy" })?;
+    match &report.safe_to_stop {
+        Some(verdict) => {
+            let safe = if verdict.safe { "safe" } else { "NOT safe" };
+            writeln!(out, "It is {safe} to stop member {}: {}.", verdict.id, verdict.reason)
+        }
+        None => writeln!(out, "Safe to stop, one at a time: {}.", list(&report.can_stop)),
+    }
+}
+
+fn cells(member: &MemberReport) -> [String; 7] {
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    let site = match member.site {
+        Some(Site::Active) => "active",
+        Some(Site::Standby) => "standby",
+        None => "-",
+    };
+    [
+        member.id.to_string(),
+        or_dash(member.address.clone()),
+        member.role.name().to_owned(),
+        site.to_owned(),
+        or_dash(member.zxid.clone()),
+        or_dash(member.lag.map(|lag| lag.to_string())),
+        or_dash(member.version.clone()),
+    ]
+}

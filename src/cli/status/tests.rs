@@ -1,0 +1,147 @@
+use super::report::{Report, Site};
+use super::survey::{MemberSource, Sites, Survey};
+use super::table;
+use crate::cli::connection::probe::{Probe, Trouble, parse_members};
+use crate::client::pairs;
+
+const LEADER_ZXID: &str = "0x200000009";
+
+/// One member for each letter: Leader, Follower, Observer, lagging follower (`f`) or observer (`o`), dead voter (`x`)
+/// or dead observer (`y`). `more` has further lines of the configuration.
+fn survey(members: &str, more: &str) -> Survey {
+    let mut lines = String::new();
+    let mut probes = std::collections::BTreeMap::new();
+    for (id, letter) in (1u64..).zip(members.chars()) {
+        let kind = if "Ooy".contains(letter) { "observer" } else { "participant" };
+        lines += &format!("server.{id}=zk{id}:2888:3888:{kind}\n");
+        let mut probe = Probe { server: format!("zk{id}:2281"), ..Probe::default() };
+        let mode = match letter {
+            'L' => "leader",
+            'F' | 'f' => "follower",
+            _ => "observer",
+        };
+        let zxid = if letter.is_uppercase() { LEADER_ZXID } else { "0x200000002" };
+        if "xy".contains(letter) {
+            probe.trouble = Some(Trouble::Unreachable("timed out".to_owned()));
+        } else {
+            let version = "3.9.5-oxkeeper-0.1.0-abc, built on 2026-11-20";
+            probe.srvr = pairs(&format!("Zookeeper version: {version}\nMode: {mode}\nZxid: {zxid}"), ": ");
+        }
+        probes.insert(id, probe);
+    }
+    Survey {
+        ensemble: parse_members(&(lines + more)).unwrap(),
+        source: MemberSource::Config,
+        sites: None,
+        probes,
+    }
+}
+
+fn report(survey: &Survey) -> Report {
+    Report::new(survey, None).unwrap()
+}
+
+fn set(survey: &mut Survey, id: u64, key: &str, value: &str) {
+    let probe = survey.probes.get_mut(&id).unwrap();
+    let lines = match key {
+        "serverId" => &mut probe.conf,
+        _ if key.starts_with("zk_") => &mut probe.mntr,
+        _ => &mut probe.srvr,
+    };
+    lines.insert(key.to_owned(), value.to_owned());
+}
+
+#[test]
+fn only_voters_in_sync_count_towards_the_remaining_quorum() {
+    for (members, healthy, can_stop) in [
+        ("LFF", true, &[1, 2, 3][..]),
+        ("LFx", false, &[3]),
+        ("LFf", false, &[3]),
+        ("LFxOO", false, &[3, 4, 5]),
+        ("LF", true, &[]),
+        ("LFFFx", false, &[1, 2, 3, 4, 5]),
+        ("LFFfx", false, &[4, 5]),
+        ("FFxO", false, &[]),
+        ("LLF", false, &[]),
+    ] {
+        let report = report(&survey(members, ""));
+        assert_eq!((report.healthy, report.can_stop.as_slice()), (healthy, can_stop), "{members}");
+    }
+}
+
+#[test]
+fn weights_and_groups_decide() {
+    let heavy = survey("LFF", "group.1=1:2:3\nweight.1=3");
+    assert_eq!(report(&heavy).can_stop, [2, 3]);
+    // Six of nine are in sync, but with the third group lost the other two must each keep a majority.
+    let groups = survey("LFFFFxFxx", "group.1=1:2:3\ngroup.2=4:5:6\ngroup.3=7:8:9");
+    assert_eq!(report(&groups).can_stop, [1, 2, 3, 6, 7, 8, 9]);
+}
+
+#[test]
+fn the_standby_site_keeps_its_majority() {
+    let sites = Sites { first: [1, 2, 3].into(), second: [4, 5, 6].into() };
+    let lagging = Survey { sites: Some(sites.clone()), ..survey("LFFOOo", "") };
+    assert_eq!(report(&lagging).can_stop, [1, 2, 3, 6]);
+
+    // After a promotion zoo.cfg still lists the first site as the voters.
+    let mut promoted = Survey { sites: Some(sites), ..survey("OOOLFx", "") };
+    promoted.ensemble = lagging.ensemble;
+    let report = report(&promoted);
+    assert_eq!(report.can_stop, [1, 2, 3, 6]);
+    assert_eq!([report.members[0].site, report.members[3].site], [Some(Site::Standby), Some(Site::Active)]);
+    assert!(report.members[..5].iter().all(|member| member.problems.is_empty()), "{report:?}");
+}
+
+#[test]
+fn followers_of_a_new_leader_are_in_sync_until_it_has_written() {
+    let mut survey = survey("LFF", "");
+    set(&mut survey, 1, "Zxid", "0x300000000");
+    assert!(report(&survey).healthy);
+    set(&mut survey, 1, "Zxid", "0x300000004");
+    assert_eq!(report(&survey).members[1].lag, Some(4));
+}
+
+#[test]
+fn doubt_counts_against_stopping() {
+    for (id, key, value, can_stop) in [
+        (3, "zk_oxkeeper_disk_stalled", "1.0", &[3][..]),
+        (3, "serverId", "2", &[3]),
+        (3, "Mode", "observer", &[3]),
+        (3, "Zxid", "0x300000001", &[3]),
+        (1, "zk_synced_followers", "1", &[]),
+    ] {
+        let mut survey = survey("LFF", "");
+        set(&mut survey, id, key, value);
+        let report = report(&survey);
+        assert_eq!((report.healthy, report.can_stop.as_slice()), (false, can_stop), "{key}");
+    }
+    let mut survey = survey("LFF", "");
+    survey.probes.remove(&3);
+    assert_eq!(report(&survey).can_stop, [3]);
+    survey.source = MemberSource::Unconfirmed("no session".to_owned());
+    assert!(report(&survey).can_stop.is_empty());
+    assert!(Report::new(&survey, Some(4)).is_err());
+}
+
+#[test]
+fn the_table_shows_members_problems_and_the_verdict() {
+    let mut survey = survey("LFx", "");
+    set(&mut survey, 2, "Zookeeper version", "3.8.6-1a2b, built on 2025-01-01");
+    let report = Report::new(&survey, Some(2)).unwrap();
+    let mut out = Vec::new();
+    table::print(&report, &mut out).unwrap();
+    let expected = "\
+ID  ADDRESS   ROLE         SITE  ZXID         LAG  VERSION
+1   zk1:2281  leader       -     0x200000009  0    Oxkeeper 0.1.0-abc
+2   zk2:2281  follower     -     0x200000009  0    ZooKeeper 3.8.6
+3   zk3:2281  unreachable  -     -            -    -
+
+problem: member 3: does not answer: timed out
+The ensemble is NOT healthy.
+It is NOT safe to stop member 2: the other voters that are in sync (1) are not a quorum.
+";
+    assert_eq!(String::from_utf8(out).unwrap(), expected);
+    assert_eq!(report.exit_code(), 1);
+    assert_eq!(Report::new(&survey, Some(3)).unwrap().exit_code(), 0);
+}

@@ -1,0 +1,143 @@
+//! The operator's commands on ensembles that accept clients only over TLS and answer only `srvr`.
+
+use std::fs;
+use std::time::Instant;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::turn;
+use crate::harness::group::SETTLE;
+use crate::harness::site::available;
+use crate::harness::{Group, Plan, Security};
+use crate::need;
+use crate::support::{Kind, java, ox, ports, process};
+
+/// Starts an ensemble in which each member has an address of its own and no `clientPort`.
+fn start_tls_only(plan: Plan) -> Group {
+    let mut group = Group::new(&Plan { own_addresses: true, ..plan }).expect("an ensemble");
+    let servers = group.server_lines();
+    let port = ports::free();
+    let pki = group.site.pki().expect("certificates");
+    for member in &mut group.members {
+        let mut lines = vec![
+            format!("secureClientPort={port}"),
+            format!("secureClientPortAddress={}", member.host),
+            format!("ssl.keyStore.location={}", pki.path(&format!("{}.pem", member.host)).display()),
+            format!("ssl.trustStore.location={}", pki.path("ca.pem").display()),
+            "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned(),
+            "4lw.commands.whitelist=srvr".to_owned(),
+            "preAllocSize=1024".to_owned(),
+            "rescue.socket={home}/rescue.sock".to_owned(),
+        ];
+        lines.extend(group.lines.iter().cloned());
+        let config = member.write_config(&group.site, &servers, &lines).expect("zoo.cfg");
+        let text = fs::read_to_string(&config).expect("zoo.cfg");
+        let kept: Vec<&str> = text.lines().filter(|line| !line.starts_with("clientPort")).collect();
+        fs::write(&config, kept.join("\n") + "\n").expect("zoo.cfg");
+        member.launch(&group.site, &config).expect("a server");
+    }
+    group
+}
+
+/// Runs `oxkeeper LINE` as on member 1, with `{config}` for its zoo.cfg. Returns the exit status and the output.
+fn run(group: &Group, line: &str) -> (i32, String) {
+    let member = &group.members[0];
+    let line = line.replace("{config}", &member.config().display().to_string());
+    let mut command = ox::command(&line.split(' ').collect::<Vec<_>>());
+    command.envs(group.site.env()).env("SERVER_JVMFLAGS", group.site.flags(&member.host).join(" "));
+    let (status, output) = process::run(command, None, SETTLE).expect("the command ends");
+    (status.code().expect("an exit status"), output)
+}
+
+/// Repeats `line` until `accept` likes its exit status and output, which it returns.
+fn until(group: &Group, line: &str, accept: impl Fn(i32, &str) -> bool) -> String {
+    let deadline = Instant::now() + SETTLE;
+    loop {
+        let (status, output) = run(group, line);
+        if accept(status, &output) {
+            return output;
+        }
+        assert!(Instant::now() < deadline, "{line}: exit status {status}\n{output}\n{}", group.logs());
+        std::thread::sleep(std::time::Duration::from_millis(200));
+    }
+}
+
+fn succeeds(group: &Group, line: &str) -> String {
+    until(group, line, |status, _| status == 0)
+}
+
+fn healthy(group: &Group) -> Value {
+    serde_json::from_str(&succeeds(group, "status --ensemble --json --config {config}")).expect("JSON")
+}
+
+#[test]
+fn every_command_takes_tls_and_kerberos_from_the_configuration() {
+    need!("ensemble: Kerberos", available());
+    let _turn = turn();
+    let group = start_tls_only(Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::FULL));
+    assert_eq!(healthy(&group)["can_stop"], json!([1, 2, 3]));
+    let home = group.members[0].home().display();
+    let second = healthy(&group)["members"][1]["address"].as_str().expect("an address").to_owned();
+    for (line, expected) in [
+        ("status {config}".to_owned(), "Mode: "),
+        ("check --config {config} --against".to_owned(), "3 members with the same addresses"),
+        ("shell --config {config} whoami".to_owned(), "sasl: zookeeper"),
+        ("shell --config {config} create /a".to_owned(), "Created /a"),
+        ("du --live --config {config}".to_owned(), "/a"),
+        ("acl can anyone read /a --live --config {config}".to_owned(), "read: yes"),
+        (format!("diff {second} {second} --config {{config}}"), ""),
+        (format!("backup --config {{config}} --to {home}/backup"), ""),
+        (format!("restore --from {home}/backup --subtree /a --to /b --config {{config}}"), "created"),
+    ] {
+        let output = succeeds(&group, &line);
+        assert!(output.contains(expected), "{line}: {output}");
+    }
+
+    let pki = group.site.pki().expect("certificates");
+    let keytab = group.site.client_keytab().expect("a keytab");
+    let options = format!(
+        "--server {second} --tls-ca {} --tls-cert {} --keytab {} --principal alice",
+        pki.path("ca.pem").display(),
+        pki.path("client.pem").display(),
+        keytab.display()
+    );
+    assert!(succeeds(&group, &format!("shell {options} ls /")).contains("a, b"));
+    assert!(succeeds(&group, &format!("status --ensemble {options}")).contains("one at a time: 1, 2, 3"));
+    assert_eq!(run(&group, "status --safe-to-stop 4 --config {config}").0, 2);
+}
+
+#[test]
+fn silent_and_dead_members_forbid_stopping_another() {
+    let _turn = turn();
+    let plan = Plan {
+        observers: vec![Kind::Oxkeeper; 3],
+        lines: vec!["secondSite.servers=4,5,6".to_owned()],
+        ..Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::TLS)
+    };
+    let mut group = start_tls_only(plan);
+    let report = healthy(&group);
+    assert_eq!([&report["members"][0]["site"], &report["members"][5]["site"]], ["active", "standby"]);
+    succeeds(&group, "status --safe-to-stop 2 --config {config}");
+
+    let silent = if report["leader"] == 3 { 2 } else { 3 };
+    group.member(silent).signal(Signal::STOP);
+    group.member(6).kill();
+    let output =
+        until(&group, "status --json --timeout 2 --safe-to-stop 1 --config {config}", |status, output| {
+            assert_eq!(status, 1, "{output}");
+            serde_json::from_str::<Value>(output).expect("JSON")["can_stop"] == json!([silent, 6])
+        });
+    assert!(output.contains("are not a quorum") && output.contains("timed out"), "{output}");
+    group.member(silent).signal(Signal::CONT);
+}
+
+#[test]
+fn the_ensemble_view_includes_java_members() {
+    need!("ensemble: ZooKeeper 3.9", java::classpath(Kind::Java396));
+    let _turn = turn();
+    let group =
+        start_tls_only(Plan::of(&[Kind::Oxkeeper, Kind::Java396, Kind::Oxkeeper]).secured(Security::TLS));
+    assert_eq!(healthy(&group)["members"][1]["version"], "ZooKeeper 3.9.6");
+    succeeds(&group, "status --safe-to-stop 3 --config {config}");
+}
