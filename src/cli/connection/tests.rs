@@ -1,3 +1,5 @@
+//! How options, properties and `zoo.cfg` combine into a connection.
+
 use std::net::TcpListener;
 
 use super::probe::{Prober, Trouble, parse_members};

@@ -1,3 +1,5 @@
+//! The conclusions that are drawn from given answers of an ensemble.
+
 use super::report::{Report, Site};
 use super::survey::{MemberSource, Sites, Survey};
 use super::table;
