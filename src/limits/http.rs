@@ -63,6 +63,39 @@ pub const HTTP_STREAM_MS: u64 = 3_600_000;
 /// Rows of a list in the console; it says how many there are beyond.
 pub const CONSOLE_ROWS: usize = 1000;
 
+/// Rows of one page of sessions or children.
+pub const CONSOLE_PAGE_ROWS: usize = 50;
+
+/// Characters of a client's identity, or of the path of its ephemeral, that are kept and reported.
+pub const CONSOLE_NAME_CHARS: usize = 200;
+
+/// Sessions that expired or were ended, of which a member keeps a record: about 3 MB with usual names.
+pub const ENDED_SESSIONS_KEPT: usize = 10_000;
+
+/// Sessions that their clients closed, of which a member keeps a record.
+pub const CLOSED_SESSIONS_KEPT: usize = 1000;
+
+/// Live sessions without a connection here whose clients a member remembers: at least this many, at most twice as many.
+pub const SESSION_CLIENTS_KEPT: usize = 110_000;
+
+/// Time for one inquiry to another member, with its TLS handshake and authentication, ms.
+pub const INQUIRY_MS: u64 = 2000;
+
+/// Time before a member that took no inquiry gets the next one, ms.
+pub const INQUIRY_RETRY_MS: u64 = 60_000;
+
+/// Inquiries that a member answers at once. Each takes one of [`super::BLOCKING_THREADS`].
+pub const INQUIRIES_AT_ONCE: usize = 2;
+
+/// Longest question of an inquiry, bytes. It has the identities from the head of one request.
+pub const INQUIRY_QUESTION_BYTES: usize = 64 << 10;
+
+/// Longest answer, bytes: a page of sessions whose names consist of escaped characters only.
+pub const INQUIRY_ANSWER_BYTES: usize = 256 << 10;
+
+/// The period over which the use of a rate limit is measured, ms.
+pub const RATE_WINDOW_MS: u64 = 5000;
+
 /// Bytes of the paths in one list of the console or of `usage`; the list ends with the row that exceeds it. The tree
 /// stores a long ancestor once, but every row below it repeats it.
 pub const CONSOLE_LIST_BYTES: usize = 256 << 10;

@@ -46,6 +46,8 @@ impl Times {
 /// What happened between two moments.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Point {
+    /// The later of the two.
+    pub at: Instant,
     /// Requests a second.
     pub requests: f64,
     /// Mean time of an answer, ms.
@@ -80,6 +82,7 @@ impl History {
         let pairs = all.iter().zip(all.iter().skip(1));
         pairs
             .map(|(before, now)| Point {
+                at: now.at,
                 requests: now.requests.saturating_sub(before.requests) as f64
                     / now.at.since(before.at).as_secs_f64().max(0.001),
                 latency_ms: now.latency.mean(before.latency),
@@ -106,6 +109,7 @@ mod tests {
         }
         let points = history.points();
         assert_eq!(points.len(), HISTORY_POINTS);
-        assert_eq!(points[0], Point { requests: 5.0, latency_ms: 3.0, fsync_ms: 0.0 });
+        let at = Instant::from_millis(HISTORY_POINTS as u64 * 10_000);
+        assert_eq!(points[0], Point { at, requests: 5.0, latency_ms: 3.0, fsync_ms: 0.0 });
     }
 }

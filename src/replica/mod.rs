@@ -73,7 +73,9 @@ pub use input::{Accepted, Input, Recovered, StorageState};
 pub use io::{DiskDone, DiskOp};
 pub use lease::Contact;
 pub use node::{BadProposal, CannotPropose, Node};
-pub use observe::{Applied, Event, HoldEvent, Observe, Round, SessionEvent, SessionQueue, Silent, Work};
+pub use observe::{
+    Applied, Event, HoldEvent, Observe, Round, SessionEnded, SessionEvent, SessionQueue, Silent, Work,
+};
 pub use read::listing::prepare;
 pub use recovery::{DigestDifference, Rebuild};
 pub use request::Request;

@@ -12,7 +12,7 @@ use crate::proto::{EventKind, OpCode};
 use crate::tree::QuotaExceeded;
 use crate::types::decision::Decision;
 use crate::types::stages::StageTimes;
-use crate::types::{ServerId, ServerRole, SessionId, Zxid};
+use crate::types::{Id, Instant, ServerId, ServerRole, SessionEnd, SessionId, Zxid};
 use std::time::Duration;
 
 /// An event for [`Observe::note`].
@@ -134,6 +134,23 @@ pub enum Event<'a> {
         /// The connection that holds it, or asked for it.
         conn: Option<&'a Conn>,
     },
+    /// The socket of a connection is closed, and its session lives on.
+    Disconnected(&'a Conn),
+    /// On a leader: a client of another member creates a znode. The identities include the hashes of digests, which
+    /// their `Display` and `Debug` leave out.
+    Identified {
+        id: SessionId,
+        identities: &'a [Id],
+    },
+    /// This member has decided to end a session.
+    Ending {
+        id: SessionId,
+        cause: SessionEnd,
+        /// When the timeout of an expired session began to count.
+        silent_since: Option<Instant>,
+    },
+    /// A session has ended. Every member reports this for a global session.
+    Ended(SessionEnded<'a>),
     /// The tree's digest differs from the transaction's.
     DigestMismatch {
         /// At this zxid.
@@ -162,6 +179,21 @@ pub enum Event<'a> {
     },
     /// An operation goes beyond a quota; a hard one refuses it.
     QuotaExceeded(&'a QuotaExceeded),
+}
+
+/// What a member knows about a session at its end.
+#[derive(Debug)]
+pub struct SessionEnded<'a> {
+    pub id: SessionId,
+    /// The connection that held it on this member.
+    pub conn: Option<&'a Conn>,
+    /// Whether its client asked for the close.
+    pub by_client: bool,
+    /// Milliseconds since 1970.
+    pub at_ms: i64,
+    pub timeout_ms: Option<u32>,
+    /// The first of its ephemerals, if the transaction names them.
+    pub ephemeral: Option<&'a str>,
 }
 
 /// An applied transaction, as numbers.

@@ -142,6 +142,11 @@ impl PeerStream {
     pub fn is_encrypted(&self) -> bool {
         matches!(self, PeerStream::Tls(_))
     }
+
+    /// Whether the other end has presented a certificate, which the handshake has then verified.
+    pub fn has_peer_certificate(&self) -> bool {
+        matches!(self, PeerStream::Tls(stream) if stream.get_ref().1.peer_certificates().is_some())
+    }
 }
 
 impl AsyncRead for PeerStream {

@@ -1,16 +1,15 @@
 //! The console in a real browser: what it shows, to whom, and that nothing a client wrote becomes markup.
 
-use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::types::{Acl, CreateMode, Id, perms};
 
 use crate::admin::commands::liven_up;
 use crate::admin::http::{get, request, start};
-use crate::admin::members::{by_state, group};
-use crate::harness::load::{By, Shape};
 use crate::harness::pki::has;
 use crate::need;
 use crate::support::dirs::Dir;
@@ -54,11 +53,6 @@ impl Browser {
     /// The page as it is once its scripts ran, and what the browser complained about.
     fn dom(&self, url: &str) -> String {
         self.run(&["--enable-logging=stderr", "--v=0", "--virtual-time-budget=3000", "--dump-dom", url])
-    }
-
-    /// A picture of a page.
-    pub fn screenshot(&self, url: &str, file: &Path) {
-        self.run(&["--virtual-time-budget=2000", &format!("--screenshot={}", file.display()), url]);
     }
 }
 
@@ -129,7 +123,7 @@ fn what_is_wrong_stands_on_top_with_its_cure() {
     let overview = get(port, "/").text();
     let (wrong, server) = (overview.find("no ACL is checked"), overview.find("Last transaction"));
     assert!(wrong.is_some() && wrong < server && overview.contains("drop skipACL"), "{overview}");
-    assert!(get(port, "/console/usage").text().contains("<td>batch</td>"));
+    assert!(get(port, "/console/usage").text().contains(">limit.batch.reads<"));
 }
 
 pub fn digest(text: &str) -> String {
@@ -185,6 +179,25 @@ fn the_tree_shows_to_each_what_he_may_read() {
     assert_eq!(seen_by("bob:wrong").status, 403);
 }
 
+#[test]
+fn a_mistyped_password_is_asked_for_again_and_a_logout_replaces_it() {
+    let (_server, port, _session) = open_to_bob_and_eve();
+    let basic = |target: &str, credentials: &str| {
+        let login = format!("Basic {}", STANDARD.encode(credentials));
+        request(port, "GET", target, &[("authorization", &login)], &[])
+    };
+    assert!(basic("/", "eve:eve").text().contains("href=\"/console/logout\""));
+    for (target, credentials) in
+        [("/", "eve:typo"), ("/console/logout", "eve:eve"), ("/", "logged-out:logged-out")]
+    {
+        let answer = basic(target, credentials);
+        assert_eq!(answer.status, 401, "{target} {credentials}");
+        assert!(answer.header("www-authenticate").is_some(), "{}", answer.head);
+    }
+    assert_eq!(basic("/console/logout", "logged-out:logged-out").status, 200);
+    assert_eq!(basic("/commands/crst", "eve:eve").status, 403, "the password is right, and the role too low");
+}
+
 /// Audit files name users whatever an ACL says: whoever may operate the server sees them.
 #[test]
 fn the_audit_trail_of_a_znode_is_shown_to_operators() {
@@ -208,10 +221,10 @@ fn the_audit_trail_of_a_znode_is_shown_to_operators() {
     };
     // Records are written beside the requests.
     let deadline = Instant::now() + LIMIT;
-    while !seen_by("digest ops:pw").contains("<td>delete</td>") {
+    while !seen_by("digest ops:pw").contains(">delete</td>") {
         assert!(Instant::now() < deadline, "{}", seen_by("digest ops:pw"));
     }
-    assert!(seen_by("digest ops:pw").contains("<td>create</td>"), "a znode that is gone has its trail");
+    assert!(seen_by("digest ops:pw").contains(">create</td>"), "a znode that is gone has its trail");
     assert!(!seen_by("digest bob:pw").contains("Audit trail"));
 
     let mut command = crate::support::ox::command(&["audit", "znode", "/a <b>"]);
@@ -219,36 +232,6 @@ fn the_audit_trail_of_a_znode_is_shown_to_operators() {
     let (status, said) = process::run(command, None, LIMIT).expect("an end");
     let operations: Vec<_> = said.lines().filter_map(|line| line.split('\t').nth(3)).collect();
     assert_eq!((status.code(), operations), (Some(0), vec!["delete", "create"]), "{said}");
-}
-
-/// Pictures for the documentation: three members under load.
-fn take_pictures(browser: &Browser, dir: &Path) {
-    let (group, ports) = group(Kind::Oxkeeper).expect("Oxkeeper");
-    let port = by_state(&ports)[1].1;
-    let leader = ports.iter().position(|admin| *admin == port).expect("a leader");
-    let session = liven_up(&group.addresses()[leader]);
-    plant(&session);
-    session
-        .wait(session.client().create(
-            "/app/state",
-            Some(&vec![b'x'; 900_000]),
-            &[Acl::open()],
-            CreateMode::Persistent,
-        ))
-        .expect("created");
-    let _load = group.load(By::Rust, &Shape::default()).expect("a load");
-    std::thread::sleep(Duration::from_secs(100));
-    for (name, path) in [
-        ("overview", "/"),
-        ("sessions", "/console/sessions"),
-        ("watches", "/console/watches"),
-        ("tree", "/console/tree?path=/app"),
-        ("usage", "/console/usage"),
-        ("forbidden", "/console/tree?path=/app/secret"),
-    ] {
-        browser
-            .screenshot(&format!("http://127.0.0.1:{port}{path}"), &dir.join(format!("console-{name}.png")));
-    }
 }
 
 #[test]
@@ -282,8 +265,5 @@ fn a_real_browser_shows_the_console() {
     for page in [&overview, &sessions, &watches, &tree, &usage, &found] {
         let errors = ["Content Security Policy", "Refused to", "Uncaught", "<img src=\"x\""];
         assert!(!errors.iter().any(|error| page.contains(error)), "{page}");
-    }
-    if let Some(dir) = std::env::var_os("OXKEEPER_SCREENSHOTS") {
-        take_pictures(&browser, Path::new(&dir));
     }
 }

@@ -41,6 +41,7 @@ fn routes() -> Vec<(&'static str, String)> {
         "/usage",
         "/style.css",
         "/script.js",
+        "/logout",
         "/transfer",
         "/end-session",
     ];

@@ -98,11 +98,12 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
     let ready: Vec<u16> = of_ox.iter().map(|(_, port)| get(*port, "/leaderz").status).collect();
     assert_eq!(ready, [503, 200, 503]);
 
-    // Whichever member is asked, its console shows all of them. A page waits only half a second for the others.
+    // Whichever member is asked, its console shows all of them. A page waits only briefly for the others.
     for (state, port) in &of_ox {
         eventually(&format!("the {state} shows what each member answers"), || {
             let page = get(*port, "/").text();
             let ensemble = page.split_once("Ensemble</h2>").map_or("", |(_, rest)| rest);
+            let ensemble = ensemble.split("<h2>").next().unwrap_or_default();
             ensemble.matches("3.9.5-oxkeeper").count() == 3
                 && (state != "observer" || page.contains(">follower<"))
                 && !page.contains("no answer")

@@ -1,6 +1,8 @@
 //! What an operator may do in the console. A link leads to a question, and only its form changes anything.
 
-use super::html::{Cell, escape, note};
+use maud::{Markup, html};
+
+use super::html::{Cell, note};
 use crate::types::{ServerId, SessionId};
 
 /// Where sessions are ended.
@@ -50,7 +52,7 @@ impl Action {
     }
 
     /// What it will do, and the button that does it.
-    pub fn question(self) -> String {
+    pub fn question(self) -> Markup {
         let effect = note(match self {
             Action::EndSession(_) => {
                 "Its ephemeral znodes are deleted, so its client loses its locks. This cannot be undone."
@@ -59,19 +61,18 @@ impl Action {
                 "Writes pause for some milliseconds, and clients connect again. Sessions go on."
             }
         });
-        let (target, title, back) = (escape(&self.target()), escape(&self.title()), self.origin());
-        format!(
-            "{effect}<form method=\"post\" action=\"{target}\"><button>{title}</button> <a href=\"{back}\">Cancel</a></form>\n"
-        )
+        html! {
+            (effect)
+            form method="post" action=(self.target()) {
+                button { (self.title()) }
+                a href=(self.origin()) { "Cancel" }
+            }
+        }
     }
 
     /// What became of it.
-    pub fn outcome(self, outcome: &Result<(), String>) -> String {
+    pub fn outcome(self, outcome: &Result<(), String>) -> Markup {
         let text = outcome.as_ref().map_or_else(|why| format!("Not done: {why}."), |()| "Done.".to_owned());
-        format!(
-            "<p>{} <a href=\"{}\">Back</a></p>\n",
-            Cell::State(outcome.is_ok(), text).html(),
-            self.origin()
-        )
+        html! { p { (Cell::state(outcome.is_ok(), text)) " " a href=(self.origin()) { "Back" } } }
     }
 }

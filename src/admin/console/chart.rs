@@ -1,41 +1,60 @@
-//! Small charts as SVG: the last hour of a figure.
+//! Line charts as SVG, with a value axis and a time axis.
 
-use std::fmt::Write as _;
+use maud::{Markup, html};
 
-use super::html::escape;
+use super::units;
 
-const WIDTH: f64 = 300.0;
-const HEIGHT: f64 = 48.0;
+/// The drawing, and the plot within it.
+const VIEW_BOX: &str = "0 0 340 130";
+const LEFT: f64 = 46.0;
+const RIGHT: f64 = 334.0;
+const TOP: f64 = 10.0;
+const BOTTOM: f64 = 108.0;
+const TIME_BASELINE: f64 = 124.0;
 
-/// A chart with its newest and its largest value in words; nothing is drawn of less than two values.
-pub fn chart(title: &str, unit: &str, values: &[f64]) -> String {
-    let most = values.iter().copied().fold(0.0, f64::max);
-    let now = values.last().copied().unwrap_or_default();
-    let words = escape(&format!("{title}: now {} {unit}, most {} {unit}", short(now), short(most)));
-    let mut points = String::new();
-    for (n, value) in values.iter().enumerate() {
-        let x = n as f64 / values.len().saturating_sub(1).max(1) as f64 * WIDTH;
-        let y = HEIGHT - 1.0 - value / most.max(f64::MIN_POSITIVE) * (HEIGHT - 2.0);
-        let _ = write!(points, "{x:.0},{y:.0} ");
-    }
-    let line = if values.len() < 2 {
-        String::new()
-    } else {
-        format!("<polyline points=\"{}\"/>", points.trim_end())
-    };
-    format!(
-        "<figure><svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" aria-label=\"{words}\">{line}</svg>\
-         <figcaption>{words}</figcaption></figure>\n"
-    )
+/// One measurement.
+#[derive(Debug, Clone, Copy)]
+pub struct Sample {
+    pub wall_ms: i64,
+    pub value: f64,
 }
 
-/// Three digits that count.
-fn short(value: f64) -> String {
-    match value {
-        v if v >= 100.0 => format!("{v:.0}"),
-        v if v >= 10.0 => format!("{v:.1}"),
-        v => format!("{v:.2}"),
+/// A chart of `samples`, which are in the order of time. The time axis spans exactly these.
+pub fn chart(title: &str, unit: &str, samples: &[Sample]) -> Markup {
+    let [first, .., last] = samples else {
+        return html! { figure { figcaption { strong { (title) } } p.note { "Not enough measurements yet." } } };
+    };
+    let peak = samples.iter().map(|sample| sample.value).fold(0.0, f64::max);
+    let ceiling = round_up(peak);
+    let span_ms = (last.wall_ms - first.wall_ms).max(1);
+    let x =
+        |wall_ms: i64| (LEFT + (wall_ms - first.wall_ms) as f64 / span_ms as f64 * (RIGHT - LEFT)).round();
+    let y = |value: f64| (BOTTOM - value / ceiling * (BOTTOM - TOP)).round();
+    let points: Vec<String> = samples.iter().map(|s| format!("{},{}", x(s.wall_ms), y(s.value))).collect();
+    let summary = format!("now {} {unit}, peak {} {unit}", units::decimal(last.value), units::decimal(peak));
+    let times = [(first.wall_ms, "start"), (first.wall_ms + span_ms / 2, "middle"), (last.wall_ms, "end")];
+    html! {
+        figure {
+            figcaption { strong { (title) } " " span.note { (summary) } }
+            svg viewBox=(VIEW_BOX) role="img" aria-label={ (title) ": " (summary) } {
+                @for value in [0.0, ceiling / 2.0, ceiling] {
+                    line x1=(LEFT) x2=(RIGHT) y1=(y(value)) y2=(y(value)) {}
+                    text x=(LEFT - 5.0) y=(y(value) + 4.0) text-anchor="end" { (units::decimal(value)) }
+                }
+                @for (wall_ms, anchor) in times {
+                    line x1=(x(wall_ms)) x2=(x(wall_ms)) y1=(TOP) y2=(BOTTOM + 4.0) {}
+                    text x=(x(wall_ms)) y=(TIME_BASELINE) text-anchor=(anchor) { (units::time_of_day(wall_ms)) }
+                }
+                polyline points=(points.join(" ")) {}
+            }
+        }
     }
+}
+
+/// The smallest of 1, 2, 5, 10, 20, … that is not below `value`.
+fn round_up(value: f64) -> f64 {
+    let power = 10f64.powf(value.max(1.0).log10().floor());
+    [1.0, 2.0, 5.0].into_iter().map(|step| step * power).find(|top| *top >= value).unwrap_or(10.0 * power)
 }
 
 #[cfg(test)]
@@ -43,17 +62,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_runs_from_the_oldest_to_the_newest_value() {
-        let html = chart("Requests", "a second", &[0.0, 5.0, 10.0]);
-        assert!(html.contains("points=\"0,47 150,24 300,1\""), "{html}");
-        assert!(html.contains("now 10.0 a second, most 10.0 a second"), "{html}");
+    fn the_axes_show_the_real_times_and_values() {
+        let samples =
+            [(0, 0.0), (15_000, 25.0), (60_000, 42.0)].map(|(wall_ms, value)| Sample { wall_ms, value });
+        let html = chart("Requests", "/s", &samples).into_string();
+        for part in
+            ["points=\"46,108 118,59 334,26\"", ">50<", ">25<", ">00:00:30<", ">00:01:00<", "now 42 /s"]
+        {
+            assert!(html.contains(part), "{part}: {html}");
+        }
     }
 
     #[test]
-    fn nothing_is_drawn_of_nothing() {
-        for values in [&[][..], &[1.0]] {
-            assert!(!chart("a", "b", values).contains("polyline"));
-        }
-        assert!(chart("a", "b", &[0.0, 0.0]).contains("points=\"0,47 300,47\""));
+    fn a_line_needs_two_samples() {
+        let zero = Sample { wall_ms: 0, value: 0.0 };
+        assert!(!chart("a", "b", &[zero]).into_string().contains("polyline"));
+        assert!(chart("a", "b", &[zero, zero]).into_string().contains("points=\"46,108 46,108\""));
     }
 }

@@ -1,189 +1,19 @@
-//! Escaped text, tables, the frame of a page.
-//!
-//! # Invariants
-//!
-//! * [`escape`] leaves nothing that begins a tag, ends an attribute or begins an entity; characters that turn the
-//!   direction of text or are invisible are shown by their number.
+//! The parts that all pages share: cells, tables and the frame.
 
 use std::fmt::Write as _;
 
+use maud::{DOCTYPE, Markup, Render, html};
+
+use super::units;
 use crate::limits::{CONSOLE_PATH_CHARS, HTTP_HEAD_BYTES};
-use crate::types::ServerRole;
 
-/// Text that may stand in an element or in a quoted attribute.
-pub fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 8);
-    for c in text.chars() {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\'' => out.push_str("&#39;"),
-            '\n' | '\t' => out.push(c),
-            // Controls, marks of direction, characters without width.
-            c if c.is_control()
-                || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}') =>
-            {
-                let _ = write!(out, "\\u{{{:x}}}", u32::from(c));
-            }
-            c => out.push(c),
-        }
-    }
-    out
-}
+/// Where a browser forgets its password.
+pub const LOGOUT: &str = "/console/logout";
 
-/// A value of a query, percent-encoded.
-pub fn encode(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 8);
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'/' => out.push(char::from(byte)),
-            byte => {
-                let _ = write!(out, "%{byte:02X}");
-            }
-        }
-    }
-    out
-}
+/// Tables with more columns become a list of cards on a phone.
+const NARROW_COLUMNS: usize = 3;
 
-/// What is left, in words.
-fn in_words(ms: i64) -> String {
-    if ms <= 0 { "over".to_owned() } else { format!("in {}", span(ms)) }
-}
-
-/// Milliseconds in the two largest units that they have.
-pub fn span(ms: i64) -> String {
-    let s = ms / 1000;
-    let (d, h, m) = (s / 86_400, s / 3600 % 24, s / 60 % 60);
-    match (d, h, m) {
-        (0, 0, 0) => format!("{s} s"),
-        (0, 0, m) => format!("{m} min {} s", s % 60),
-        (0, h, m) => format!("{h} h {m} min"),
-        (d, h, _) => format!("{d} d {h} h"),
-    }
-}
-
-/// A cell of a table.
-#[derive(Debug, Clone)]
-pub enum Cell {
-    Text(String),
-    Number(String),
-    /// A link to a znode.
-    Znode {
-        path: String,
-        /// What is shown.
-        text: String,
-    },
-    /// A link to another page.
-    Link {
-        /// Its path and query.
-        target: String,
-        /// What is shown.
-        text: &'static str,
-    },
-    /// Something that ends; milliseconds from now.
-    Left(i64),
-    /// A state, good or bad.
-    State(bool, String),
-}
-
-impl Cell {
-    pub fn text(text: impl Into<String>) -> Cell {
-        Cell::Text(text.into())
-    }
-
-    pub fn number(number: impl ToString) -> Cell {
-        Cell::Number(number.to_string())
-    }
-
-    fn is_number(&self) -> bool {
-        matches!(self, Cell::Number(_))
-    }
-
-    pub fn html(&self) -> String {
-        match self {
-            Cell::Text(text) | Cell::Number(text) => escape(text),
-            Cell::Znode { path, text } => znode_link(path, text),
-            Cell::Link { target, text } => format!("<a href=\"{}\">{}</a>", escape(target), escape(text)),
-            Cell::Left(ms) => format!("<span data-left=\"{ms}\">{}</span>", in_words(*ms)),
-            Cell::State(good, text) => {
-                format!("<span class=\"{}\">{}</span>", if *good { "good" } else { "bad" }, escape(text))
-            }
-        }
-    }
-}
-
-fn znode_link(path: &str, text: &str) -> String {
-    let text = match text.char_indices().nth(CONSOLE_PATH_CHARS) {
-        Some((end, _)) => escape(text.split_at(end).0) + "…",
-        None => escape(text),
-    };
-    if path.len() > HTTP_HEAD_BYTES {
-        // No request could follow the link.
-        return text;
-    }
-    format!("<a href=\"/console/tree?path={}\">{text}</a>", encode(path))
-}
-
-pub fn table(heads: &[&str], rows: &[Vec<Cell>]) -> String {
-    if rows.is_empty() {
-        return "<p class=\"note\">none</p>\n".to_owned();
-    }
-    let mut out = String::from("<table>\n<thead><tr>");
-    for (n, head) in heads.iter().enumerate() {
-        let number = rows.first().and_then(|row| row.get(n)).is_some_and(Cell::is_number);
-        let class = if number { " class=\"n\"" } else { "" };
-        let _ = write!(out, "<th{class}>{}</th>", escape(head));
-    }
-    out.push_str("</tr></thead>\n<tbody>\n");
-    for row in rows {
-        out.push_str("<tr>");
-        for cell in row {
-            let class = if cell.is_number() { " class=\"n\"" } else { "" };
-            let _ = write!(out, "<td{class}>{}</td>", cell.html());
-        }
-        out.push_str("</tr>\n");
-    }
-    out.push_str("</tbody>\n</table>\n");
-    out
-}
-
-/// Names and values.
-pub fn facts(rows: &[(&str, Cell)]) -> String {
-    let mut out = String::from("<dl>\n");
-    for (name, value) in rows {
-        let _ = writeln!(out, "<dt>{}</dt><dd>{}</dd>", escape(name), value.html());
-    }
-    out.push_str("</dl>\n");
-    out
-}
-
-pub fn heading(text: &str) -> String {
-    format!("<h2>{}</h2>\n", escape(text))
-}
-
-/// A remark.
-pub fn note(text: &str) -> String {
-    format!("<p class=\"note\">{}</p>\n", escape(text))
-}
-
-/// What stands around every page.
-#[derive(Debug)]
-pub struct Frame<'a> {
-    pub title: &'a str,
-    /// Its path, of those in [`NAVIGATION`].
-    pub at: &'a str,
-    /// Who looks.
-    pub who: &'a str,
-    /// What the server is; `None` while it does not serve.
-    pub mode: Option<ServerRole>,
-    /// Where commands are.
-    pub commands: &'a str,
-}
-
-/// The pages.
-pub const NAVIGATION: [(&str, &str); 5] = [
+const NAVIGATION: [(&str, &str); 5] = [
     ("/", "Overview"),
     ("/console/sessions", "Sessions"),
     ("/console/watches", "Watches"),
@@ -191,29 +21,238 @@ pub const NAVIGATION: [(&str, &str); 5] = [
     ("/console/usage", "Usage"),
 ];
 
-impl Frame<'_> {
-    /// The page around `body`, which is HTML.
-    pub fn page(&self, body: &str) -> String {
-        let mut links = String::new();
-        for (path, name) in NAVIGATION {
-            let current = if path == self.at { " aria-current=\"page\"" } else { "" };
-            let _ = writeln!(links, "<a href=\"{path}\"{current}>{name}</a>");
+/// Percent-encodes a value of a query.
+pub fn encode(text: &str) -> String {
+    let mut out = String::with_capacity(text.len() + 8);
+    for byte in text.bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'/' => out.push(char::from(byte)),
+            byte => _ = write!(out, "%{byte:02X}"),
         }
-        let state = match self.mode {
-            Some(mode) => Cell::State(mode != ServerRole::ReadOnly, mode.as_str().to_owned()),
-            None => Cell::State(false, "not serving".to_owned()),
-        };
-        let (title, who, state) = (escape(self.title), escape(self.who), state.html());
-        format!(
-            "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<title>{title} - Oxkeeper</title>\n\
-             <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-             <link rel=\"stylesheet\" href=\"/console/style.css\">\n<script src=\"/console/script.js\" defer></script>\n\
-             </head>\n<body>\n<header><strong>Oxkeeper</strong> {state}\n<nav>\n{links}\
-             <a href=\"{commands}/\">Commands</a>\n</nav>\n<span class=\"who\">{who}</span></header>\n\
-             <main>\n<h1>{title}</h1>\n{body}</main>\n</body>\n</html>\n",
-            commands = escape(self.commands),
-        )
     }
+    out
+}
+
+/// A cell of a table.
+#[derive(Debug, Clone)]
+pub enum Cell {
+    Empty,
+    Text(String),
+    /// Aligned to the right.
+    Number(String),
+    /// An id or a time, which is never wrapped.
+    Code(String),
+    /// A link to a znode.
+    Znode {
+        path: String,
+        text: String,
+    },
+    Link {
+        target: String,
+        text: &'static str,
+    },
+    /// A deadline in milliseconds from now, which the script counts down.
+    Left(i64),
+    Good(String),
+    Bad(String),
+    /// How much of a limit is used.
+    Share {
+        used: u64,
+        limit: u64,
+    },
+}
+
+impl Cell {
+    pub fn text(text: impl Into<String>) -> Cell {
+        Cell::Text(text.into())
+    }
+
+    pub fn optional(text: Option<impl Into<String>>) -> Cell {
+        text.map_or(Cell::Empty, Cell::text)
+    }
+
+    pub fn count(n: u64) -> Cell {
+        Cell::Number(units::count(n))
+    }
+
+    pub fn bytes(n: u64) -> Cell {
+        Cell::Number(units::bytes(n))
+    }
+
+    pub fn znode(path: &str) -> Cell {
+        Cell::Znode { path: path.to_owned(), text: path.to_owned() }
+    }
+
+    pub fn state(is_good: bool, text: impl Into<String>) -> Cell {
+        if is_good { Cell::Good(text.into()) } else { Cell::Bad(text.into()) }
+    }
+}
+
+impl Render for Cell {
+    fn render(&self) -> Markup {
+        match self {
+            Cell::Empty => html! {},
+            Cell::Text(text) | Cell::Number(text) => html! { (text) },
+            Cell::Code(text) => html! { code { (text) } },
+            Cell::Znode { path, text } => znode_link(path, text),
+            Cell::Link { target, text } => html! { a.action href=(target) { (text) } },
+            Cell::Left(ms) => html! {
+                span data-left=(ms) { @if *ms > 0 { "in " (units::span(*ms)) } @else { "over" } }
+            },
+            Cell::Good(text) => html! { span.good { (text) } },
+            Cell::Bad(text) => html! { span.bad { (text) } },
+            Cell::Share { used, limit } => {
+                let percent = used.saturating_mul(100) / (*limit).max(1);
+                html! {
+                    span.share { meter max="100" high="79.5" optimum="0" value=(percent) {} " " (percent) " %" }
+                }
+            }
+        }
+    }
+}
+
+fn znode_link(path: &str, text: &str) -> Markup {
+    let text = match text.char_indices().nth(CONSOLE_PATH_CHARS) {
+        Some((end, _)) => html! { (text.split_at(end).0) "…" },
+        None => html! { (text) },
+    };
+    if path.len() > HTTP_HEAD_BYTES {
+        // No request could follow the link.
+        return text;
+    }
+    html! { a href={ "/console/tree?path=" (encode(path)) } { (text) } }
+}
+
+/// A table, without the columns that are empty in every row.
+pub fn table<const N: usize>(heads: [&str; N], rows: impl IntoIterator<Item = [Cell; N]>) -> Markup {
+    let rows: Vec<[Cell; N]> = rows.into_iter().collect();
+    if rows.is_empty() {
+        return note("none");
+    }
+    let has = |column: usize, test: fn(&Cell) -> bool| rows.iter().any(|row| test(&row[column]));
+    let columns: Vec<(usize, Option<&str>)> = (0..N)
+        .filter(|column| has(*column, |cell| !matches!(cell, Cell::Empty)))
+        .map(|column| (column, has(column, |cell| matches!(cell, Cell::Number(_))).then_some("n")))
+        .collect();
+    let is_wide = columns.len() > NARROW_COLUMNS;
+    html! {
+        table class=[is_wide.then_some("wide")] {
+            thead { tr { @for (column, class) in &columns { th class=[class] { (heads[*column]) } } } }
+            tbody {
+                @for row in &rows {
+                    tr {
+                        @for (column, class) in &columns {
+                            td class=[class] data-label=[is_wide.then_some(heads[*column])] { (row[*column]) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Names and values.
+pub fn facts(rows: &[(&str, Cell)]) -> Markup {
+    html! { dl { @for (name, value) in rows { div { dt { (name) } dd { (value) } } } } }
+}
+
+pub fn note(text: &str) -> Markup {
+    html! { p.note { (text) } }
+}
+
+/// Links to the first and the next page of a list.
+pub fn pager(first: Option<String>, next: Option<String>) -> Markup {
+    html! {
+        @if first.is_some() || next.is_some() {
+            p.pager {
+                @if let Some(first) = first { a href=(first) { "« First page" } }
+                @if let Some(next) = next { a rel="next" href=(next) { "Next page »" } }
+            }
+        }
+    }
+}
+
+/// What surrounds every page.
+#[derive(Debug, Default)]
+pub struct Frame<'a> {
+    pub title: &'a str,
+    /// The path of the current entry of the navigation.
+    pub at: &'a str,
+    /// The name of the user who is logged in.
+    pub user: Option<&'a str>,
+    pub can_log_out: bool,
+    /// Which server this is, and its role. Pages that need no login have neither this nor the navigation.
+    pub server: Option<Cell>,
+    /// The path of the admin commands.
+    pub commands: &'a str,
+    /// The interval at which the page reloads its content, in seconds.
+    pub refresh: Option<u32>,
+    pub now_ms: i64,
+}
+
+impl Frame<'_> {
+    pub fn page(&self, content: &Markup) -> String {
+        let page = html! {
+            (DOCTYPE)
+            html lang="en" {
+                head {
+                    meta charset="utf-8";
+                    title { (self.title) " - Oxkeeper" }
+                    meta name="viewport" content="width=device-width, initial-scale=1";
+                    @if self.server.is_some() {
+                        link rel="stylesheet" href="/console/style.css";
+                        script src="/console/script.js" defer {}
+                    }
+                }
+                body data-refresh=[self.refresh] {
+                    (self.header())
+                    p #stale .bad hidden { "This server does not answer. The page is out of date." }
+                    main { h1 { (self.title) } (content) }
+                    footer.note {
+                        "As of " (units::date_time(self.now_ms)) ". All times are UTC."
+                        @if let Some(seconds) = self.refresh { " Refreshes every " (seconds) " s." }
+                    }
+                }
+            }
+        };
+        reveal(&page.into_string())
+    }
+
+    fn header(&self) -> Markup {
+        html! {
+            header {
+                strong { "Oxkeeper" }
+                @if let Some(server) = &self.server {
+                    (server)
+                    nav {
+                        @for (path, name) in NAVIGATION {
+                            a href=(path) aria-current=[(path == self.at).then_some("page")] { (name) }
+                        }
+                        a href={ (self.commands) "/" } { "Commands" }
+                    }
+                    span.who {
+                        (self.user.unwrap_or("not logged in"))
+                        @if self.can_log_out { " · " a #logout href=(LOGOUT) { "Log out" } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Replaces control characters, and characters that are invisible or change the direction of text, by their numbers.
+/// HTML escaping leaves them alone, but a name that contains them can pass for another one.
+fn reveal(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for c in text.chars() {
+        let is_invisible = matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}');
+        if is_invisible || (c.is_control() && !matches!(c, '\n' | '\t')) {
+            out.extend(c.escape_unicode());
+        } else {
+            out.push(c);
+        }
+    }
+    out
 }
 
 #[cfg(test)]
@@ -223,34 +262,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_is_said_in_words() {
-        for (ms, words) in [
-            (-5, "over"),
-            (1500, "in 1 s"),
-            (61_000, "in 1 min 1 s"),
-            (7_260_000, "in 2 h 1 min"),
-            (90_000_000_000, "in 1041 d 16 h"),
-        ] {
-            assert_eq!(in_words(ms), words);
-        }
+    fn queries_hold_any_path() {
+        assert_eq!(encode("/a b/ü&x=1?#"), "/a%20b/%C3%BC%26x%3D1%3F%23");
     }
 
     #[test]
-    fn queries_hold_any_path() {
-        assert_eq!(encode("/a b/ü&x=1?#"), "/a%20b/%C3%BC%26x%3D1%3F%23");
+    fn empty_columns_are_left_out() {
+        let html = table(["a", "b"], [[Cell::count(1500), Cell::Empty]]).into_string();
+        assert!(html.contains("<td class=\"n\">1,500</td></tr>") && !html.contains(">b<"), "{html}");
     }
 
     proptest! {
         #[test]
         fn no_text_leaves_its_place(text in ".{0,40}") {
-            for html in [escape(&text), Cell::text(&*text).html()] {
-                prop_assert!(!html.contains(['<', '>', '"', '\'']));
-                let turned = html.contains('\u{202e}');
-                prop_assert!(!turned);
+            let page = |text: &str| {
+                let cells = [Cell::text(text), Cell::znode(text)];
+                Frame { title: text, ..Frame::default() }.page(&table(["a", "b"], [cells]))
+            };
+            let hostile = page(&format!("{text}<\"\u{202e}"));
+            for sign in ['<', '>', '"', '\u{202e}'] {
+                prop_assert_eq!(hostile.matches(sign).count(), page("x").matches(sign).count());
             }
-            let link = Cell::Znode { path: text.clone(), text: text.clone() }.html();
-            prop_assert_eq!(link.matches('<').count(), 2);
-            prop_assert_eq!(link.matches('"').count(), 2);
         }
     }
 }

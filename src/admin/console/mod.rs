@@ -1,18 +1,20 @@
-//! The pages for people: plain HTML, made here, with hardly any script.
+//! The pages of the console. They are rendered from plain values, which `server::admin` collects.
 //!
 //! | module | |
 //! |---|---|
 //! | [`action`] | what an operator may do |
-//! | [`chart`] | small charts |
-//! | [`html`] | escaped text, tables, the frame of a page |
-//! | [`overview`] | what is wrong, server, the last hour, ensemble, expiries |
-//! | [`sessions`] | sessions and watches |
+//! | [`chart`] | charts of the last hour |
+//! | [`html`] | tables and the frame of a page |
+//! | [`overview`] | problems, members and sites, this server |
+//! | [`report`] | what members ask and tell each other |
+//! | [`sessions`] | live and ended sessions |
 //! | [`tree`] | one znode: data, ACL, children; search |
-//! | [`usage`] | who asks most, limits, the largest parts of the tree |
+//! | [`units`] | numbers with their units |
+//! | [`usage`] | the busiest clients, limits, the largest parts of the tree, watches |
 //!
 //! # Invariants
 //!
-//! * Every text is escaped where it enters a page; there is no other way in.
+//! * All markup comes from `maud` templates, which escape every value. Nothing is inserted unescaped.
 //! * Only the form of an [`action`] changes anything, and only by POST.
 //! * Style and script come from this server alone, as the policy of every page says.
 
@@ -20,18 +22,19 @@ pub mod action;
 pub mod chart;
 pub mod html;
 pub mod overview;
+pub mod report;
 pub mod sessions;
 pub mod tree;
+pub mod units;
 pub mod usage;
 
-pub use html::{Cell, Frame, escape};
+pub use html::{Cell, Frame};
 
-/// What browsers are told about every page: nothing from elsewhere, nothing inline, no framing.
-pub const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; form-action 'self'; \
-     base-uri 'none'; frame-ancestors 'none'";
+/// The content security policy of every page: nothing from elsewhere, nothing inline, no framing.
+pub const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; \
+     form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-/// The style sheet.
 pub const STYLE: &str = include_str!("style.css");
 
-/// The script: it counts times down.
+/// Counts times down, refreshes pages, and logs out.
 pub const SCRIPT: &str = include_str!("script.js");

@@ -1,275 +1,232 @@
-//! The first page: what is wrong, server, the last hour, ensemble, expiries.
+//! The first page: problems, the members by site, and this server.
 //!
 //! # Invariants
 //!
-//! * What is not known is not shown, instead of being shown as zero.
+//! * What is not known is left out, instead of being shown as zero.
+
+use maud::{Markup, html};
 
 use super::action::Action;
-use super::chart::chart;
-use super::html::{Cell, facts, heading, note, span, table};
-use crate::admin::facts::MemberFacts;
+use super::chart::{Sample, chart};
+use super::html::{Cell, facts, note, table};
+use super::report::{MemberReport, Problem};
+use super::units;
 use crate::admin::status::ServerStatus;
-use crate::config::quorum::MemberKind;
 use crate::metrics::Gauges;
 use crate::metrics::history::Point;
-use crate::types::java::java_double;
 use crate::types::version::FULL_VERSION;
-use crate::types::{ServerId, Zxid};
-use std::collections::BTreeMap;
+use crate::types::{Now, ServerId, Zxid};
 
-/// How far a learner of this leader is.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Follows {
-    /// Who.
-    pub server: ServerId,
-    /// The last transaction that it has acknowledged.
-    pub acked: Zxid,
+/// Where a member belongs. Without `secondSite.servers` all are in [`Site::Only`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Site {
+    Only,
+    First,
+    Second,
+    /// An observer that never gets a vote.
+    Neither,
 }
 
-/// What another member answers to `srvr`.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Told {
-    /// `leader`, `follower` or `observer`.
-    pub role: String,
-    /// The last transaction that it shows.
-    pub zxid: Zxid,
-    /// Its client connections.
-    pub connections: String,
-    /// Its latency, in milliseconds.
-    pub latency: String,
-    pub version: String,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Health {
+    Serving,
+    /// The leader counts on it, but it has not answered this member.
+    InSync,
+    /// It runs, and serves no writes.
+    NotServing,
+    /// It runs, but neither it nor the leader says more.
+    Unknown,
+    NoAnswer,
 }
 
-impl Told {
-    /// Out of the answer's lines; `None` if the server serves nobody.
-    pub fn read(answer: &BTreeMap<String, String>) -> Option<Told> {
-        let text = |key: &str| answer.get(key).map_or("", String::as_str);
-        let zxid = u64::from_str_radix(text("Zxid").strip_prefix("0x")?, 16).ok()?;
-        Some(Told {
-            role: text("Mode").to_owned(),
-            zxid: Zxid(zxid.cast_signed()),
-            connections: text("Connections").to_owned(),
-            latency: text("Latency min/avg/max").replace('/', " / "),
-            version: without_date(text("Zookeeper version")).to_owned(),
-        })
-    }
+/// How far a member is behind the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lag {
+    Transactions(u64),
+    /// Its last transaction is of an earlier epoch.
+    At(Zxid),
 }
 
-/// A version without the date of its build.
-fn without_date(version: &str) -> &str {
-    version.split([',', ' ']).next().unwrap_or_default()
+#[derive(Debug, Clone)]
+pub struct MemberLine {
+    pub id: u64,
+    pub address: String,
+    pub site: Site,
+    pub votes: bool,
+    pub health: Health,
+    pub lag: Option<Lag>,
+    pub report: Option<MemberReport>,
+    /// Why there is no report.
+    pub failure: Option<String>,
 }
 
-/// Something that is wrong.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
-    pub what: String,
-    /// What to do about it.
-    pub cure: String,
+#[derive(Debug, Clone)]
+pub struct EnsembleView {
+    pub me: u64,
+    pub config_version: u64,
+    pub members: Vec<MemberLine>,
+    /// The members to which the user may hand the leadership over.
+    pub successors: Vec<u64>,
 }
 
 /// Something that ends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expiry {
     pub what: String,
-    /// When, milliseconds from now.
+    /// Milliseconds from now.
     pub left_ms: i64,
 }
 
 /// Everything on the page.
 #[derive(Debug)]
 pub struct Overview {
-    /// What is wrong.
+    pub now: Now,
     pub problems: Vec<Problem>,
-    /// The last hour.
+    /// `None` on a standalone server.
+    pub ensemble: Option<EnsembleView>,
     pub history: Vec<Point>,
-    /// Is anybody served?
-    pub serving: bool,
     pub server: ServerStatus,
     pub gauges: Gauges,
-    /// The member of an ensemble.
-    pub member: Option<MemberFacts>,
-    /// Learners of this leader that serve.
-    pub followers: Vec<Follows>,
-    /// What the other members say.
-    pub told: BTreeMap<ServerId, Told>,
-    /// What ends.
     pub expiries: Vec<Expiry>,
-    /// May whoever looks hand the leadership over?
-    pub operates: bool,
 }
 
 impl Overview {
-    /// The page's body.
-    pub fn html(&self) -> String {
-        let mut body = self.of_problems();
-        body.push_str(&self.of_server());
-        body.push_str(&heading("The last hour"));
-        body.push_str(&self.charts());
-        if let Some(member) = &self.member {
-            body.push_str(&heading("Ensemble"));
-            body.push_str(&self.of_ensemble(member));
+    pub fn html(&self) -> Markup {
+        let expiries =
+            self.expiries.iter().map(|expiry| [Cell::text(&*expiry.what), Cell::Left(expiry.left_ms)]);
+        html! {
+            @if self.problems.is_empty() {
+                p.healthy { "No known problems." }
+            } @else {
+                ul.problems {
+                    @for problem in &self.problems { li { span.bad { (problem.what) } span { (problem.remedy) } } }
+                }
+            }
+            @if let Some(ensemble) = &self.ensemble { (ensemble.html()) }
+            h2 { "This server" }
+            (self.server_facts())
+            (self.charts())
+            @if !self.expiries.is_empty() {
+                h2 { "Expiries" }
+                (table(["What", "Expires"], expiries))
+            }
         }
-        body.push_str(&heading("Expiries"));
-        let rows: Vec<Vec<Cell>> =
-            self.expiries.iter().map(|e| vec![Cell::text(&*e.what), Cell::Left(e.left_ms)]).collect();
-        body.push_str(&table(&["What", "Expires"], &rows));
-        body
     }
 
-    fn of_problems(&self) -> String {
-        if self.problems.is_empty() {
-            return String::new();
-        }
-        let rows = self
-            .problems
-            .iter()
-            .map(|problem| vec![Cell::State(false, problem.what.clone()), Cell::text(&*problem.cure)]);
-        table(&["What is wrong", "What to do"], &rows.collect::<Vec<_>>())
-    }
-
-    fn charts(&self) -> String {
-        let of = |value: fn(&Point) -> f64| self.history.iter().map(value).collect::<Vec<_>>();
-        let charts = [
-            chart("Requests", "a second", &of(|point| point.requests)),
-            chart("Mean latency", "ms", &of(|point| point.latency_ms)),
-            chart("Mean sync of the log", "ms", &of(|point| point.fsync_ms)),
-        ];
-        format!("<div class=\"charts\">\n{}</div>\n", charts.concat())
-    }
-
-    fn of_server(&self) -> String {
-        let (server, gauges) = (&self.server, &self.gauges);
-        let latency = format!("{} ms", self.latency());
-        facts(&[
-            ("Serves", Cell::State(self.serving, if self.serving { "yes" } else { "no" }.to_owned())),
-            ("Role", Cell::text(server.mode.as_str())),
-            ("Version", Cell::text(FULL_VERSION)),
-            ("Last transaction", Cell::text(server.zxid.to_string())),
-            ("Up for", Cell::text(span(gauges.uptime))),
-            ("Connections", Cell::text(server.connections.to_string())),
-            ("Requests under way", Cell::text(server.outstanding.to_string())),
-            ("Latency min / avg / max", Cell::text(latency)),
-            ("Packets received / sent", Cell::text(format!("{} / {}", server.received, server.sent))),
-            ("Znodes", Cell::text(format!("{} ({} ephemeral)", server.node_count, gauges.ephemerals_count))),
-            ("Data", Cell::text(format!("{} bytes", gauges.approximate_data_size))),
-            ("Sessions", Cell::text(gauges.global_sessions.to_string())),
-            ("Watches", Cell::text(gauges.watch_count.to_string())),
-        ])
-    }
-
-    fn latency(&self) -> String {
-        let server = &self.server;
-        format!("{} / {} / {}", server.min_latency, java_double(server.avg_latency), server.max_latency)
-    }
-
-    fn of_ensemble(&self, member: &MemberFacts) -> String {
-        let ensemble = &member.ensemble;
-        let own = Told {
-            role: String::new(),
-            zxid: self.server.zxid,
-            connections: self.server.connections.to_string(),
-            latency: self.latency(),
-            version: without_date(FULL_VERSION).to_owned(),
+    fn charts(&self) -> Markup {
+        let series = |value: fn(&Point) -> f64| -> Vec<Sample> {
+            let wall_ms = |point: &Point| self.now.wall_ms - self.now.mono.since(point.at).as_millis() as i64;
+            self.history.iter().map(|point| Sample { wall_ms: wall_ms(point), value: value(point) }).collect()
         };
-        let rows = ensemble.members.iter().map(|(id, line)| {
-            let server = ServerId(i64::try_from(*id).unwrap_or(i64::MAX));
-            let said = if server == member.me { Some(&own) } else { self.told.get(&server) };
-            let text = |of: fn(&Told) -> &str| Cell::text(said.map_or("", of));
-            let addresses: Vec<String> = line
-                .addresses
-                .iter()
-                .map(|a| format!("{}:{}:{}", a.host, a.quorum_port, a.election_port))
-                .collect();
-            vec![
-                Cell::text(server.0.to_string()),
-                Cell::text(if line.role == MemberKind::Participant { "participant" } else { "observer" }),
-                Cell::text(addresses.join(" | ")),
-                self.state(member, server),
-                Cell::text(self.lag(member, server, said.map(|told| told.zxid))),
-                text(|told| &told.connections),
-                text(|told| &told.latency),
-                text(|told| &told.version),
-                self.transfer(server, line.role),
-            ]
-        });
-        let rows: Vec<Vec<Cell>> = rows.collect();
-        let columns =
-            ["Server", "Role", "Addresses", "State", "Lag", "Connections", "Latency, ms", "Version", ""];
-        let mut html = table(&columns, &rows);
-        let leader = member.leader.map_or_else(|| "nobody".to_owned(), |leader| leader.0.to_string());
-        html.push_str(&note(&format!(
-            "This is server {}; leader is {leader}; phase {}; configuration version {:x}. \
-             What others say comes from their plain client ports.",
-            member.me.0, member.phase, ensemble.version
-        )));
-        html
-    }
-
-    /// Only a leader has followers, so only its page offers this.
-    fn transfer(&self, to: ServerId, role: MemberKind) -> Cell {
-        let able = role == MemberKind::Participant && self.followers.iter().any(|f| f.server == to);
-        if self.operates && able { Action::Transfer(to).link() } else { Cell::text("") }
-    }
-
-    fn state(&self, member: &MemberFacts, server: ServerId) -> Cell {
-        let follows = self.followers.iter().any(|f| f.server == server);
-        match () {
-            () if member.leader == Some(server) => Cell::State(true, "leads".to_owned()),
-            () if server == member.me => Cell::State(self.serving, "this server".to_owned()),
-            () if member.leads() => Cell::State(follows, if follows { "in step" } else { "away" }.to_owned()),
-            () => match self.told.get(&server) {
-                Some(told) => Cell::State(true, told.role.clone()),
-                None => Cell::text("no answer"),
-            },
+        html! {
+            @if let [first, .., last] = self.history.as_slice() {
+                h2 { "The last " (units::span(last.at.since(first.at).as_millis() as i64)) }
+                div.charts {
+                    (chart("Requests", "per s", &series(|point| point.requests)))
+                    (chart("Mean latency", "ms", &series(|point| point.latency_ms)))
+                    (chart("Mean log sync", "ms", &series(|point| point.fsync_ms)))
+                }
+            } @else {
+                (note("Charts appear half a minute after the start."))
+            }
         }
     }
 
-    /// How far a member that shows this transaction is behind the one that has most.
-    fn lag(&self, member: &MemberFacts, server: ServerId, shown: Option<Zxid>) -> String {
-        // Members answer at different moments: one may show more than the leader did.
-        if member.leader == Some(server) {
-            return "none".to_owned();
-        }
-        // What a follower has acknowledged counts, if it is more than it shows by now.
-        let acked = self.followers.iter().find(|f| f.server == server).map(|f| f.acked);
-        let Some(at) = acked.max(shown) else { return String::new() };
-        let newest = self.told.values().map(|told| told.zxid).max().max(Some(self.server.zxid)).unwrap_or(at);
-        match newest.0.saturating_sub(at.0) {
-            ..=0 => "none".to_owned(),
-            // Of an earlier epoch.
-            _ if at.0 >> 32 != newest.0 >> 32 => format!("at {at}"),
-            n => format!("{n} transactions"),
-        }
+    fn server_facts(&self) -> Markup {
+        let Overview { server, gauges, .. } = self;
+        let gauge = |value: i64| value.max(0).unsigned_abs();
+        let latency = format!(
+            "{} / {} / {} ms",
+            server.min_latency,
+            units::decimal(server.avg_latency),
+            server.max_latency
+        );
+        let packets = format!("{} / {}", units::count(server.received), units::count(server.sent));
+        facts(&[
+            ("Version", Cell::text(without_date(FULL_VERSION))),
+            ("Up for", Cell::text(units::span(gauges.uptime))),
+            ("Last transaction", Cell::Code(server.zxid.to_string())),
+            ("Requests in flight", Cell::count(server.outstanding)),
+            ("Znodes", Cell::count(server.node_count)),
+            ("Ephemerals", Cell::count(gauge(gauges.ephemerals_count))),
+            ("Data", Cell::bytes(gauge(gauges.approximate_data_size))),
+            ("Sessions", Cell::count(gauge(gauges.global_sessions))),
+            ("Connections", Cell::count(server.connections as u64)),
+            ("Watches", Cell::count(gauge(gauges.watch_count))),
+            ("Latency min / avg / max", Cell::text(latency)),
+            ("Packets received / sent", Cell::text(packets)),
+        ])
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// A version without the date of its build.
+pub fn without_date(version: &str) -> &str {
+    version.split([',', ' ']).next().unwrap_or_default()
+}
 
-    #[test]
-    fn answers_are_read() {
-        let told = |lines: &[(&str, &str)]| {
-            let lines = lines.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-            Told::read(&lines.collect())
+impl EnsembleView {
+    fn html(&self) -> Markup {
+        html! {
+            h2 { "Ensemble" }
+            @for site in [Site::Only, Site::First, Site::Second, Site::Neither] { (self.site(site)) }
+            p.note { "Configuration version " (format!("{:x}", self.config_version)) "." }
+        }
+    }
+
+    fn site(&self, site: Site) -> Markup {
+        let members: Vec<&MemberLine> = self.members.iter().filter(|member| member.site == site).collect();
+        let serving =
+            members.iter().filter(|member| matches!(member.health, Health::Serving | Health::InSync)).count();
+        let duty = if members.iter().any(|member| member.votes) { "active" } else { "standby" };
+        html! {
+            @if !members.is_empty() {
+                h3 {
+                    @match site {
+                        Site::Only => { "Members" }
+                        Site::First => { "First site, " (duty) }
+                        Site::Second => { "Second site, " (duty) }
+                        Site::Neither => { "Other observers" }
+                    }
+                    " " span.note { (serving) " of " (members.len()) " serve" }
+                }
+                div.members { @for member in &members { (self.card(member)) } }
+            }
+        }
+    }
+
+    fn card(&self, member: &MemberLine) -> Markup {
+        let role = member.report.as_ref().map_or("", |report| report.role.as_str());
+        let state = match member.health {
+            Health::Serving => Cell::Good(role.to_owned()),
+            Health::InSync => Cell::Good("in sync".to_owned()),
+            Health::NotServing => Cell::Bad("not serving".to_owned()),
+            Health::Unknown => Cell::text("state unknown"),
+            Health::NoAnswer => Cell::Bad("no answer".to_owned()),
         };
-        let java = [
-            ("Zookeeper version", "3.9.5-3e3f9d1, built on 2026-01-01 00:00 UTC"),
-            ("Latency min/avg/max", "0/0.5/12"),
-            ("Connections", "3"),
-            ("Zxid", "0x100000002"),
-            ("Mode", "follower"),
-        ];
-        let expected = Told {
-            role: "follower".to_owned(),
-            zxid: Zxid(0x1_0000_0002),
-            connections: "3".to_owned(),
-            latency: "0 / 0.5 / 12".to_owned(),
-            version: "3.9.5-3e3f9d1".to_owned(),
-        };
-        assert_eq!(told(&java), Some(expected));
-        assert_eq!(told(&[]), None, "it serves nobody");
-        assert_eq!(told(&[("Zxid", "0xzz"), ("Mode", "<b>")]), None);
+        let mut rows = Vec::new();
+        rows.extend(member.lag.map(|lag| match lag {
+            Lag::Transactions(0) => ("Lag", Cell::text("none")),
+            Lag::Transactions(n) => ("Lag", Cell::text(format!("{} txn", units::count(n)))),
+            Lag::At(zxid) => ("Still at", Cell::Code(zxid.to_string())),
+        }));
+        if let Some(report) = member.report.as_ref().filter(|report| report.serves) {
+            rows.push(("Connections", Cell::count(report.connections)));
+            rows.push(("Latency", Cell::text(format!("{} ms", units::decimal(report.mean_latency_ms)))));
+        }
+        html! {
+            section.member.down[matches!(state, Cell::Bad(_))] {
+                h4 {
+                    span { "Member " (member.id) @if member.id == self.me { " " span.note { "(this one)" } } }
+                    (state)
+                }
+                p.note { (member.address) @if member.votes { " · votes" } }
+                @if !rows.is_empty() { (facts(&rows)) }
+                @if let Some(report) = &member.report { p.note { (report.version) } }
+                @if let Some(failure) = &member.failure { p { (failure) } }
+                @if self.successors.contains(&member.id) {
+                    p { (Action::Transfer(ServerId(member.id.cast_signed())).link()) }
+                }
+            }
+        }
     }
 }

@@ -1,81 +1,133 @@
-//! Sessions with what is left of them, and watches.
-//!
-//! # Invariants
-//!
-//! * Lists are bounded, and say how many there are beyond.
+//! The sessions of the whole ensemble, live and ended, in pages.
+
+use maud::{Markup, html};
 
 use super::action::Action;
-use super::html::{Cell, heading, note, table};
-use crate::admin::status::WatchSummary;
+use super::html::{Cell, encode, note, pager, table};
+use super::report::{ConnectedSession, EndedSession, Heard, Position, SessionList, SessionQuery};
+use super::units;
 use crate::types::SessionId;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SessionLine {
-    /// Its number.
+const LISTS: [(SessionList, &str, &str); 3] = [
+    (SessionList::Live, "live", "Live"),
+    (SessionList::Ended, "ended", "Expired or ended"),
+    (SessionList::Closed, "closed", "Closed by the client"),
+];
+
+/// The list that the parameter `show` names.
+pub fn list_named(name: &str) -> Option<SessionList> {
+    LISTS.iter().find(|(_, parameter, _)| *parameter == name).map(|(list, _, _)| *list)
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct LiveLine {
     pub id: SessionId,
-    /// Where its client is connected here.
-    pub client: String,
-    pub who: String,
-    /// Its time-out, milliseconds; 0 if it is not known here.
-    pub timeout_ms: i64,
-    /// Ephemeral znodes.
-    pub ephemerals: usize,
-    /// Watches, if its client is connected here.
-    pub watches: Option<usize>,
-    /// When it expires unless its client is heard, milliseconds from now; known where sessions are tracked.
+    /// The member that its client is connected to; `None` on a standalone server.
+    pub member: Option<u64>,
+    pub connection: Option<ConnectedSession>,
+    pub timeout_ms: Option<i64>,
+    pub ephemerals: u64,
+    /// When it expires unless its client is heard, in milliseconds from now.
     pub left_ms: Option<i64>,
 }
 
-/// The page of sessions. Who `operates` may end them.
-pub fn sessions(lines: &[SessionLine], total: usize, operates: bool) -> String {
-    let rows = lines.iter().map(|line| {
-        vec![
-            Cell::text(line.id.to_string()),
-            Cell::text(&*line.client),
-            Cell::text(&*line.who),
-            Cell::number(line.timeout_ms),
-            Cell::number(line.ephemerals),
-            Cell::Number(line.watches.map(|watches| watches.to_string()).unwrap_or_default()),
-            line.left_ms.map_or_else(|| Cell::text(""), Cell::Left),
-            if operates { Action::EndSession(line.id).link() } else { Cell::text("") },
-        ]
-    });
-    let rows: Vec<Vec<Cell>> = rows.collect();
-    let mut html = table(
-        &["Session", "Client", "Identity", "Time-out ms", "Ephemerals", "Watches", "Expires", ""],
-        &rows,
-    );
-    html.push_str(&beyond(lines.len(), total, "sessions"));
-    html.push_str(&note(
-        "A session expires when its client is not heard until then; every heartbeat puts that off.",
-    ));
-    html
+#[derive(Debug, Clone)]
+pub struct EndedLine {
+    /// The member that last heard its client.
+    pub member: Option<u64>,
+    pub session: EndedSession,
 }
 
-/// A watched path.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WatchLine {
-    pub path: String,
-    /// Sessions that watch its data.
-    pub sessions: usize,
+#[derive(Debug, Default)]
+pub struct SessionsPage {
+    pub query: SessionQuery,
+    /// The number of sessions in the replicated table.
+    pub total: u64,
+    pub live: Vec<LiveLine>,
+    pub ended: Vec<EndedLine>,
+    /// The last row, if another page follows.
+    pub next: Option<Position>,
+    /// The members that have not named their clients, and why.
+    pub missing: Vec<(u64, String)>,
+    /// Whether the user may end sessions.
+    pub operates: bool,
 }
 
-/// The page of watches.
-pub fn watches(summary: WatchSummary, lines: &[WatchLine]) -> String {
-    let mut html = note(&format!(
-        "{} connections watch {} paths, {} watches of data",
-        summary.connections, summary.paths, summary.watches
-    ));
-    html.push_str(&heading("Paths"));
-    let rows = lines.iter().map(|line| {
-        let path = Cell::Znode { path: line.path.clone(), text: line.path.clone() };
-        vec![path, Cell::number(line.sessions)]
-    });
-    html.push_str(&table(&["Path", "Sessions"], &rows.collect::<Vec<_>>()));
-    html.push_str(&beyond(lines.len(), summary.paths, "paths"));
-    html
+impl SessionsPage {
+    pub fn html(&self) -> Markup {
+        let query = &self.query;
+        let url = |list: &str| format!("/console/sessions?show={list}&find={}", encode(&query.find));
+        let current = LISTS.iter().find(|(list, _, _)| *list == query.list).map_or("", |(_, name, _)| name);
+        let next = self.next.map(|last| format!("{}&after={}", url(current), last.parameter()));
+        html! {
+            nav.tabs {
+                @for (list, name, title) in LISTS {
+                    a href=(url(name)) aria-current=[(list == query.list).then_some("page")] {
+                        (title) @if list == SessionList::Live { " (" (units::count(self.total)) ")" }
+                    }
+                }
+            }
+            form action="/console/sessions" method="get" {
+                input type="hidden" name="show" value=(current);
+                input name="find" value=(query.find) placeholder="id, address or identity" aria-label="Search";
+                button { "Find" }
+            }
+            @for (member, why) in &self.missing {
+                p.warning { "Member " (member) " has not named its clients: " (why) "." }
+            }
+            @if query.list == SessionList::Live { (self.live_table()) } @else { (self.ended_table()) }
+            (pager(query.after.map(|_| url(current)), next))
+        }
+    }
+
+    fn live_table(&self) -> Markup {
+        let absent = if self.missing.is_empty() { "not connected" } else { "unknown" };
+        let rows = self.live.iter().map(|line| {
+            let connection = line.connection.as_ref();
+            [
+                Cell::Code(line.id.to_string()),
+                Cell::optional(line.member.map(|id| id.to_string())),
+                Cell::text(connection.map_or(absent, |connection| &connection.client)),
+                Cell::optional(connection.and_then(|connection| connection.identity.as_deref())),
+                duration(line.timeout_ms),
+                Cell::count(line.ephemerals),
+                connection.map_or(Cell::Empty, |connection| Cell::count(connection.watches)),
+                line.left_ms.map_or(Cell::Empty, Cell::Left),
+                if self.operates { Action::EndSession(line.id).link() } else { Cell::Empty },
+            ]
+        });
+        html! {
+            (table(["Session", "Member", "Client", "Identity", "Timeout", "Ephemerals", "Watches", "Expires", ""], rows))
+            (note("A session expires if its client is not heard until then. Every heartbeat postpones that."))
+        }
+    }
+
+    fn ended_table(&self) -> Markup {
+        let rows = self.ended.iter().map(|EndedLine { member, session }| {
+            let heard = session.last_heard().map(|heard| {
+                let about = if matches!(heard, Heard::AtTheLatest(_)) { "about " } else { "" };
+                let silence = units::short_span(session.ended_ms.saturating_sub(heard.wall_ms()));
+                format!("{about}{}, {silence} earlier", units::time_of_day(heard.wall_ms()))
+            });
+            [
+                Cell::Code(SessionId(session.id).to_string()),
+                Cell::Code(units::date_time(session.ended_ms)),
+                Cell::text(session.cause.to_string()),
+                Cell::optional(heard),
+                duration(session.timeout_ms.map(i64::from)),
+                Cell::optional(member.map(|id| id.to_string())),
+                Cell::text(session.client.as_deref().unwrap_or("unknown")),
+                Cell::optional(session.identity.as_deref()),
+                Cell::optional(session.ephemeral.as_deref()),
+            ]
+        });
+        html! {
+            (table(["Session", "Ended", "Why", "Last heard", "Timeout", "Member", "Client", "Identity", "Held"], rows))
+            (note("Held is one of the session's ephemeral znodes. A member forgets ended sessions when it restarts."))
+        }
+    }
 }
 
-fn beyond(shown: usize, total: usize, what: &str) -> String {
-    if total > shown { note(&format!("{shown} of {total} {what} are shown")) } else { String::new() }
+fn duration(ms: Option<i64>) -> Cell {
+    ms.map_or(Cell::Empty, |ms| Cell::Number(units::short_span(ms)))
 }

@@ -4,162 +4,211 @@
 //!
 //! * What the ACL does not let the caller see is not in [`Znode`]; this module decides nothing about rights.
 
-use super::html::{Cell, encode, escape, facts, heading, note, table};
-use crate::limits::{CONSOLE_ANCESTOR_BYTES, CONSOLE_JSON_DEPTH, CONSOLE_ROWS};
+use maud::{Markup, html};
+
+use super::html::{Cell, encode, facts, note, pager, table};
+use super::units;
+use crate::limits::{CONSOLE_ANCESTOR_BYTES, CONSOLE_JSON_DEPTH, CONSOLE_PATH_CHARS, CONSOLE_ROWS};
 use crate::types::decision::RecordsOfZnode;
-use crate::types::java::java_iso8601;
-use crate::types::{Acl, Stat, perms};
+use crate::types::{Acl, Owner, SessionId, Stat, perms};
 
 /// A znode, as far as the caller may see it.
 #[derive(Debug, Clone)]
 pub enum Znode {
-    /// There is none.
     Missing,
     /// Its ACL does not let the caller read it.
     Forbidden {
-        /// Its ACL, where the caller may see that.
+        /// Its ACL, if the caller may see that.
         acl: Option<Vec<Acl>>,
     },
     Shown {
-        /// What is known about it.
         stat: Stat,
+        owner: Owner,
         /// The first bytes of its data; `None` without data.
         data: Option<Vec<u8>>,
         acl: Vec<Acl>,
-        /// Names of children, the first ones.
-        children: Vec<String>,
+        children: ChildPage,
     },
 }
 
-/// What was searched for below a znode.
+/// One page of a znode's children, in the order of their names.
+#[derive(Debug, Clone, Default)]
+pub struct ChildPage {
+    /// The number of children on earlier pages.
+    pub skipped: u64,
+    pub children: Vec<Child>,
+    pub has_more: bool,
+}
+
+#[derive(Debug, Clone)]
+pub struct Child {
+    pub name: String,
+    /// `None` if the caller may not read it.
+    pub summary: Option<ChildSummary>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct ChildSummary {
+    pub bytes: u64,
+    pub children: u64,
+    pub owner: Owner,
+}
+
+/// A search below a znode.
 #[derive(Debug)]
 pub struct Search<'a> {
     /// A part of the name.
     pub part: &'a str,
-    /// Where it is in a name.
     pub paths: Vec<String>,
     /// There may be more.
     pub cut: bool,
 }
 
 /// The audit log's records of a znode.
-pub fn audit_trail(records: &RecordsOfZnode) -> String {
+pub fn audit_trail(records: &RecordsOfZnode) -> Markup {
     let rows = records.newest.iter().map(|record| {
-        let columns = [&record.time, &record.who, &record.address, &record.operation, &record.result];
-        columns.map(|text| Cell::text(&**text)).to_vec()
+        [&record.time, &record.who, &record.address, &record.operation, &record.result]
+            .map(|text| Cell::text(&**text))
     });
-    let mut html = heading("Audit trail");
-    html.push_str(&table(&["Time", "Who", "From", "Operation", "Result"], &rows.collect::<Vec<_>>()));
-    if records.cut {
-        html.push_str(&note("There may be older records in the audit files."));
+    html! {
+        h2 { "Audit trail" }
+        (table(["Time", "Who", "From", "Operation", "Result"], rows))
+        @if records.cut { (note("There may be older records in the audit files.")) }
     }
-    html
 }
 
 /// The page; data `as_hex`, or as it can be read best.
-pub fn tree(path: &str, znode: &Znode, as_hex: bool, found: Option<&Search<'_>>) -> String {
-    let mut html = form(path, found.map_or("", |found| found.part));
-    if let Some(found) = found {
-        html.push_str(&heading(&format!("Found below {path}")));
-        let rows =
-            found.paths.iter().map(|path| vec![Cell::Znode { path: path.clone(), text: path.clone() }]);
-        html.push_str(&table(&["Znode"], &rows.collect::<Vec<_>>()));
-        if found.cut {
-            html.push_str(&note("There may be more: search further down, or for more of the name."));
+pub fn tree(path: &str, znode: &Znode, as_hex: bool, found: Option<&Search<'_>>) -> Markup {
+    html! {
+        p { (breadcrumbs(path)) }
+        (forms(path, found.map_or("", |found| found.part)))
+        @if let Some(found) = found {
+            h2 { "Found below " (path) }
+            div.scroll { (table(["Znode"], found.paths.iter().map(|path| [Cell::znode(path)]))) }
+            @if found.cut { (note("There may be more: search further down, or for more of the name.")) }
         }
-    }
-    match znode {
-        Znode::Missing => html.push_str(&note("There is no such znode.")),
-        Znode::Forbidden { acl } => {
-            html.push_str(&note(
-                "Its ACL does not let you read it. Who you are here: admin.auth in zoo.cfg; or use oxkeeper shell.",
-            ));
-            if let Some(acl) = acl {
-                html.push_str(&heading("ACL"));
-                html.push_str(&acl_table(acl));
+        @match znode {
+            Znode::Missing => { (note("There is no such znode.")) }
+            Znode::Forbidden { acl } => {
+                (note("Its ACL does not let you read it. Log in as a user whom it names, or use oxkeeper shell."))
+                @if let Some(acl) = acl { h2 { "ACL" } (acl_table(acl)) }
+            }
+            Znode::Shown { stat, owner, data, acl, children } => {
+                h2 { "Data" }
+                (data_html(path, data.as_deref(), stat.data_length, as_hex))
+                h2 { "ACL" }
+                (acl_table(acl))
+                h2 { "Stat" }
+                (stat_facts(stat, *owner))
+                h2 #children { "Children" }
+                (children_table(path, children, stat.num_children.unsigned_abs().into()))
             }
         }
-        Znode::Shown { stat, data, acl, children } => {
-            html.push_str(&heading("Children"));
-            let rows = children.iter().map(|name| {
-                let path = if path == "/" { format!("/{name}") } else { format!("{path}/{name}") };
-                vec![Cell::Znode { path, text: name.clone() }]
-            });
-            html.push_str(&table(&["Name"], &rows.collect::<Vec<_>>()));
-            let total = usize::try_from(stat.num_children).unwrap_or(0);
-            if total > children.len() {
-                html.push_str(&note(&format!("{} of {total} are shown", children.len())));
-            }
-            html.push_str(&heading("Data"));
-            html.push_str(&data_html(path, data.as_deref(), stat.data_length, as_hex));
-            html.push_str(&heading("ACL"));
-            html.push_str(&acl_table(acl));
-            html.push_str(&heading("Stat"));
-            html.push_str(&stat_facts(stat));
-        }
     }
-    html
+}
+
+fn children_table(path: &str, page: &ChildPage, total: u64) -> Markup {
+    let rows = page.children.iter().map(|Child { name, summary }| {
+        let link = Cell::Znode { path: format!("{}/{name}", path.trim_end_matches('/')), text: name.clone() };
+        match summary {
+            Some(child) => {
+                [link, Cell::bytes(child.bytes), Cell::count(child.children), Cell::text(kind(child.owner))]
+            }
+            None => [link, Cell::Empty, Cell::Empty, Cell::text("no permission")],
+        }
+    });
+    let url = |query: &str| format!("/console/tree?path={}{query}#children", encode(path));
+    let next = page.children.last().filter(|_| page.has_more).map(|last| {
+        // A request cannot carry a name of any length. A prefix only repeats a row.
+        let after: String = last.name.chars().take(CONSOLE_PATH_CHARS).collect();
+        url(&format!("&after={}", encode(&after)))
+    });
+    let last = page.skipped + page.children.len() as u64;
+    html! {
+        @if page.skipped > 0 || page.has_more {
+            form action="/console/tree#children" method="get" {
+                input type="hidden" name="path" value=(path);
+                input name="after" placeholder="beginning of a name" aria-label="Beginning of a name";
+                button { "Skip to" }
+            }
+            @if !page.children.is_empty() {
+                p.note { (units::count(page.skipped + 1)) " to " (units::count(last)) " of " (units::count(total)) " are shown" }
+            }
+        }
+        div.compact { (table(["Name", "Size", "Children", "Kind"], rows)) }
+        (pager((page.skipped > 0).then(|| url("")), next))
+    }
+}
+
+fn kind(owner: Owner) -> String {
+    match owner {
+        Owner::Persistent => "persistent".to_owned(),
+        Owner::Session(_) => "ephemeral".to_owned(),
+        Owner::Container => "container".to_owned(),
+        Owner::Ttl(ms) => format!("TTL {}", units::short_span(ms)),
+    }
 }
 
 /// The path with links to its ancestors: to the first ones, as far as [`CONSOLE_ANCESTOR_BYTES`] go, and to its parent.
-fn breadcrumbs(path: &str) -> String {
-    let mut html = String::from("<a href=\"/console/tree?path=/\">/</a>");
+fn breadcrumbs(path: &str) -> Markup {
     let mut ancestor = String::new();
     let mut linked_bytes = 0;
     let names = || path.split('/').filter(|name| !name.is_empty());
     let depth = names().count();
-    for (level, name) in names().enumerate() {
-        html.push_str(if level == 0 { " " } else { " / " });
+    let crumbs = names().enumerate().map(|(level, name)| {
         ancestor.push('/');
         ancestor.push_str(name);
         linked_bytes += ancestor.len();
         if linked_bytes <= CONSOLE_ANCESTOR_BYTES || level + 2 == depth {
-            html.push_str(&Cell::Znode { path: ancestor.clone(), text: name.to_owned() }.html());
+            Cell::Znode { path: ancestor.clone(), text: name.to_owned() }
         } else {
-            html.push_str(&escape(name));
+            Cell::text(name)
+        }
+    });
+    html! {
+        (Cell::znode("/"))
+        @for (level, crumb) in crumbs.enumerate() { @if level == 0 { " " } @else { " / " } (crumb) }
+    }
+}
+
+/// The way to any path, and the search below this one.
+fn forms(path: &str, part: &str) -> Markup {
+    html! {
+        div.forms {
+            form action="/console/tree" method="get" {
+                input name="path" value=(path) aria-label="Path";
+                button { "Go" }
+            }
+            form action="/console/tree" method="get" {
+                input type="hidden" name="path" value=(path);
+                input name="find" value=(part) placeholder="part of a name" aria-label="Part of a name";
+                button { "Find below" }
+            }
         }
     }
-    html
 }
 
-/// The way up, to any path, and the search below this one.
-fn form(path: &str, part: &str) -> String {
-    let crumbs = breadcrumbs(path);
-    format!(
-        "<p>{crumbs}</p>\n<form action=\"/console/tree\" method=\"get\"><input name=\"path\" value=\"{0}\" \
-         aria-label=\"Path\"><button>Go</button></form>\n<form action=\"/console/tree\" method=\"get\">\
-         <input type=\"hidden\" name=\"path\" value=\"{0}\"><input name=\"find\" value=\"{1}\" \
-         placeholder=\"part of a name\" aria-label=\"Part of a name\"><button>Find below</button></form>\n",
-        escape(path),
-        escape(part)
-    )
-}
-
-fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> String {
-    let Some(data) = data else { return note("none") };
+fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> Markup {
+    let Some(data) = data.filter(|data| !data.is_empty()) else { return note("none") };
     let shown = match std::str::from_utf8(data) {
         _ if as_hex => hex(data),
-        Ok(text) => escape(&indented(text).unwrap_or_else(|| text.to_owned())),
+        Ok(text) => indented(text).unwrap_or_else(|| text.to_owned()),
         // The cut may have gone through a character.
         Err(e) if e.error_len().is_none() => {
-            escape(&String::from_utf8_lossy(data.get(..e.valid_up_to()).unwrap_or(&[])))
+            String::from_utf8_lossy(data.get(..e.valid_up_to()).unwrap_or(&[])).into_owned()
         }
         Err(_) => hex(data),
     };
-    let cut = i32::try_from(data.len()).is_ok_and(|shown| shown < length);
-    let mut html = format!("<pre>{shown}</pre>\n");
-    html.push_str(&note(&if cut {
-        format!("the first {} of {length} bytes", data.len())
-    } else {
-        format!("{length} bytes")
-    }));
+    let length = u64::from(length.unsigned_abs());
     let (other, name) = if as_hex { ("", "as text") } else { ("&as=hex", "as bytes") };
-    html.push_str(&format!(
-        "<p><a href=\"/console/tree?path={}{}\">{name}</a></p>\n",
-        encode(path),
-        escape(other)
-    ));
-    html
+    html! {
+        pre { (shown) }
+        p.note {
+            @if (data.len() as u64) < length { "the first " (units::bytes(data.len() as u64)) " of " }
+            (units::bytes(length)) " · "
+            a href={ "/console/tree?path=" (encode(path)) (other) } { (name) }
+        }
+    }
 }
 
 /// JSON with a line for each value, every token as it was written; `None` for any other text, and for JSON that
@@ -222,23 +271,24 @@ fn hex(data: &[u8]) -> String {
         let bytes: Vec<String> = chunk.iter().map(|b| format!("{b:02x}")).collect();
         let text: String =
             chunk.iter().map(|b| if b.is_ascii_graphic() { char::from(*b) } else { '.' }).collect();
-        format!("{:08x}  {:<47}  {}\n", n * 16, bytes.join(" "), escape(&text))
+        format!("{:08x}  {:<47}  {text}\n", n * 16, bytes.join(" "))
     });
     lines.collect()
 }
 
-fn acl_table(acl: &[Acl]) -> String {
+fn acl_table(acl: &[Acl]) -> Markup {
     let rows = acl.iter().take(CONSOLE_ROWS).map(|entry| {
-        let open = entry.id.scheme == "world" && entry.perms & !perms::READ != 0;
+        let is_open = entry.id.scheme == "world" && entry.perms & !perms::READ != 0;
         let id = format!("{}:{}", entry.id.scheme, entry.id.id);
-        let who = if open { Cell::State(false, id) } else { Cell::text(id) };
-        vec![who, Cell::text(letters(entry.perms)), Cell::text(in_words(entry))]
+        let who = if is_open { Cell::Bad(id) } else { Cell::text(id) };
+        [who, Cell::Code(letters(entry.perms)), Cell::text(in_words(entry))]
     });
-    let mut html = table(&["Identity", "Rights", "In words"], &rows.collect::<Vec<_>>());
-    if acl.len() > CONSOLE_ROWS {
-        html.push_str(&note(&format!("{CONSOLE_ROWS} of {} entries are shown", acl.len())));
+    html! {
+        div.scroll { (table(["Identity", "Rights", "In words"], rows)) }
+        @if acl.len() > CONSOLE_ROWS {
+            p.note { (units::count(CONSOLE_ROWS as u64)) " of " (units::count(acl.len() as u64)) " entries are shown" }
+        }
     }
-    html
 }
 
 /// What an entry allows, as one would say it.
@@ -280,26 +330,25 @@ fn letters(of: i32) -> String {
     all.iter().filter(|(bit, _)| of & bit != 0).map(|(_, letter)| letter).collect()
 }
 
-fn stat_facts(stat: &Stat) -> String {
-    let zxid = |zxid: i64| Cell::text(format!("0x{zxid:x}"));
-    let time = |ms: i64| Cell::text(java_iso8601(ms));
-    let owner = match stat.ephemeral_owner {
-        0 => Cell::text("none"),
-        id => Cell::text(format!("0x{id:x}")),
-    };
-    facts(&[
-        ("Created", time(stat.ctime)),
-        ("Changed", time(stat.mtime)),
+fn stat_facts(stat: &Stat, owner: Owner) -> Markup {
+    let zxid = |zxid: i64| Cell::Code(format!("0x{zxid:x}"));
+    let versions = format!("{} / {} / {}", stat.version, stat.cversion, stat.aversion);
+    let mut rows = vec![
+        ("Kind", Cell::text(kind(owner))),
+        ("Created", Cell::text(units::date_time(stat.ctime))),
+        ("Changed", Cell::text(units::date_time(stat.mtime))),
+        ("Children", Cell::count(stat.num_children.unsigned_abs().into())),
         ("czxid", zxid(stat.czxid)),
         ("mzxid", zxid(stat.mzxid)),
         ("pzxid", zxid(stat.pzxid)),
-        (
-            "Versions of data / children / ACL",
-            Cell::text(format!("{} / {} / {}", stat.version, stat.cversion, stat.aversion)),
-        ),
-        ("Ephemeral owner", owner),
-        ("Children", Cell::text(stat.num_children.to_string())),
-    ])
+        ("Version / cversion / aversion", Cell::text(versions)),
+    ];
+    if let Owner::Session(id) = owner {
+        let target = format!("/console/sessions?find={}", SessionId(id));
+        rows.push(("Ephemeral owner", Cell::Code(SessionId(id).to_string())));
+        rows.push(("Its client", Cell::Link { target, text: "show the session" }));
+    }
+    facts(&rows)
 }
 
 #[cfg(test)]
@@ -308,19 +357,21 @@ mod tests {
 
     #[test]
     fn data_is_text_or_bytes_and_never_markup() {
-        let data_html = |data: Option<&[u8]>, length| data_html("/", data, length, false);
+        let data_html = |data: Option<&[u8]>, length| data_html("/", data, length, false).into_string();
         assert!(data_html(Some(b"<script>"), 8).contains("&lt;script&gt;"));
         assert!(data_html(Some(&[0xff, b'<', 0]), 3).contains("00000000  ff 3c 00"));
         assert!(
             data_html(Some("gr\u{fc}".as_bytes().get(..3).unwrap_or_default()), 4).contains("<pre>gr</pre>")
         );
         assert!(data_html(None, 0).contains("none"));
-        let html = tree("/a/<b>", &Znode::Missing, false, None);
+        let html = tree("/a/<b>", &Znode::Missing, false, None).into_string();
         assert!(!html.contains("<b>") && html.contains("%3Cb%3E"), "{html}");
     }
 
     #[test]
     fn json_is_indented_and_anything_can_be_seen_as_bytes() {
+        let data_html =
+            |path, data: Option<&[u8]>, length, as_hex| data_html(path, data, length, as_hex).into_string();
         let json = data_html("/a", Some(b"{\"a\":[1,2]}"), 11, false);
         assert!(
             json.contains("{\n  &quot;a&quot;: [\n    1,") && json.contains("path=/a&amp;as=hex"),
@@ -335,9 +386,9 @@ mod tests {
 
     #[test]
     fn a_deep_path_links_its_first_ancestors_and_its_parent() {
-        assert_eq!(breadcrumbs("/a/b/c").matches("<a ").count(), 4);
+        assert_eq!(breadcrumbs("/a/b/c").into_string().matches("<a ").count(), 4);
         let parent = "/a".repeat(1000);
-        let html = breadcrumbs(&format!("{parent}/b"));
+        let html = breadcrumbs(&format!("{parent}/b")).into_string();
         assert!(
             html.contains("path=/a/a\"") && html.ends_with(&format!("path={parent}\">a</a> / b")),
             "{html}"
@@ -347,7 +398,7 @@ mod tests {
 
     #[test]
     fn a_long_acl_is_cut_and_says_so() {
-        let html = acl_table(&vec![Acl::open(); 5 * CONSOLE_ROWS]);
+        let html = acl_table(&vec![Acl::open(); 5 * CONSOLE_ROWS]).into_string();
         assert_eq!(html.matches("world:anyone").count(), CONSOLE_ROWS);
         assert!(html.contains("entries are shown"));
     }

@@ -20,6 +20,7 @@ use tracing::{error, info, warn};
 
 use super::Shared;
 use super::address_book::believable;
+use super::inquiry::{self, InquiryError};
 use super::{dial, notifications};
 use crate::limits::ELECTION_BIND_PAUSE_MS;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
@@ -123,6 +124,7 @@ async fn greet(shared: &Arc<Shared>, mut conn: Conn, from: SocketAddr) {
                     return shared.acceptor.complaints.left(from, &ended(&e));
                 }
             }
+            Err(_) if conn.inbox.starts_with(inquiry::MAGIC) => return answer(shared, conn, from).await,
             Err(bad) => return shared.acceptor.complaints.garbage(from, &bad),
         }
     };
@@ -155,6 +157,21 @@ async fn greet(shared: &Arc<Shared>, mut conn: Conn, from: SocketAddr) {
         return shared.acceptor.complaints.closed(from, "too many servers outside of the configuration");
     }
     decide(shared, conn, server, &who, from);
+}
+
+async fn answer(shared: &Shared, mut conn: Conn, from: SocketAddr) {
+    let Some(inquiries) = shared.inquiries.get() else {
+        // Without the acknowledgement, the caller would take this member for an earlier release.
+        let _ = conn.write(inquiry::MAGIC).await;
+        return;
+    };
+    let complaints = &shared.acceptor.complaints;
+    match inquiries.serve(conn, from, &shared.book.ensembles()).await {
+        Ok(()) => {}
+        Err(InquiryError::Refused(refusal)) => complaints.refused(from, &refusal),
+        Err(e @ InquiryError::NoMember) => complaints.closed(from, &e.to_string()),
+        Err(e) => complaints.left(from, &e.to_string()),
+    }
 }
 
 /// Keeps the connection of an authenticated member, or calls the member back.

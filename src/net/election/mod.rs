@@ -7,6 +7,7 @@
 //! | `peers` | the channel of each member, and the connection that it uses |
 //! | `accept` | connections that come in |
 //! | `dial` | connections that are made |
+//! | `inquiry` | questions of another member's console, on connections of their own |
 //! | `notifications` | notifications over a connection |
 //!
 //! # Invariants
@@ -19,6 +20,7 @@ mod accept;
 mod address_book;
 pub mod config;
 mod dial;
+mod inquiry;
 mod notifications;
 mod peers;
 
@@ -26,7 +28,7 @@ mod peers;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -43,6 +45,7 @@ use crate::types::ServerId;
 use address_book::AddressBook;
 pub use config::ElectionConfig;
 use config::own_addresses;
+pub use inquiry::{Inquiries, InquiryError, Protection};
 use peers::Peers;
 
 /// What the election network tells.
@@ -79,6 +82,7 @@ struct Shared {
     open: Mutex<BTreeMap<PeerAddress, AbortHandle>>,
     /// Ports move one move after the other.
     moving: tokio::sync::Mutex<()>,
+    inquiries: OnceLock<Arc<Inquiries>>,
 }
 
 impl Shared {
@@ -121,9 +125,16 @@ impl ElectionNetwork {
             acceptor: Arc::new(PeerAcceptor::new("election", ELECTION_THREADS)?),
             open: Mutex::default(),
             moving: tokio::sync::Mutex::default(),
+            inquiries: OnceLock::new(),
         });
         sockets.into_iter().try_for_each(|socket| accept::open(&shared, socket))?;
         Ok(ElectionNetwork { shared })
+    }
+
+    /// From now on this member asks and answers inquiries.
+    pub fn take_inquiries(&self, inquiries: &Arc<Inquiries>) {
+        inquiries.identify_as(self.shared.config.me, &self.shared.auth);
+        self.shared.inquiries.get_or_init(|| Arc::clone(inquiries));
     }
 
     /// Who the members are: those of the configuration in force, and of the one that is to come.

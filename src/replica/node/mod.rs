@@ -36,7 +36,7 @@ use crate::disk::Durable;
 use crate::error::Code;
 use crate::proto::OpCode;
 use crate::session::{IdSource, Silence, Tracker};
-use crate::types::{Now, SessionId, Zxid};
+use crate::types::{Now, SessionEnd, SessionId, Zxid};
 use crate::zab::Proposal;
 use hold_state::Hold;
 use std::sync::Arc;
@@ -253,10 +253,10 @@ impl Parts<'_> {
             }
             Deferred::Client(Input::Gone { conn }) => {
                 if let Some(id) = session::connection_closed(cx, &conn) {
-                    self.end_session(id);
+                    self.end_session(id, SessionEnd::Unauthenticated);
                 }
             }
-            Deferred::Client(Input::CloseSession(id)) => self.end_session(id),
+            Deferred::Client(Input::CloseSession(id)) => self.end_session(id, SessionEnd::ByOperator),
             Deferred::Forwarded { from, request, auth } => {
                 admitter.forwarded(cx, applier, from, request, auth)
             }
@@ -292,7 +292,8 @@ impl Parts<'_> {
     }
 
     /// Ends a session without a request of its client.
-    fn end_session(&mut self, id: SessionId) {
+    fn end_session(&mut self, id: SessionId, cause: SessionEnd) {
+        self.cx.shared.note(&Event::Ending { id, cause, silent_since: None });
         if local::end(&mut self.cx, id) {
             return;
         }

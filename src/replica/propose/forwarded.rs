@@ -13,6 +13,7 @@ use crate::proto::OpCode;
 use crate::replica::admit::Admitted;
 use crate::replica::apply::Applier;
 use crate::replica::context::Context;
+use crate::replica::observe::Event;
 use crate::replica::request::Source;
 use crate::replica::role::{LearnerLink, Owner};
 use crate::txn::{Txn, kind};
@@ -47,6 +48,9 @@ impl Admitter {
         let is_known = cx.shared.sessions.lock().get(session).is_some();
         let moved = is_known && !leader.claim(session, Owner::Learner(from.server));
         let has_ended = !is_known && leader.has_ended(session);
+        if is_known && matches!(op, Some(OpCode::Create | OpCode::Create2 | OpCode::Multi)) {
+            cx.shared.note(&Event::Identified { id: session, identities: &identities });
+        }
         let sender = Sender::Learner { session, xid, identities };
         let admitted = self.admit(cx, sender.requester(moved), |admission| {
             let admitted = match op {

@@ -22,7 +22,7 @@ use crate::replica::request::Source;
 use crate::replica::shared::Shared;
 use crate::replica::work::{AT_ONCE, Budget};
 use crate::tree::ExpiryScan;
-use crate::types::{Instant, SessionId, Zxid, mutant};
+use crate::types::{Instant, SessionEnd, SessionId, Zxid, mutant};
 use std::collections::VecDeque;
 
 /// The unfinished work of expiry. A new one is made for each role.
@@ -109,6 +109,8 @@ impl Expiry {
         for id in expired {
             let conn = cx.sessions.holder(id).map(|conn| &**conn);
             cx.shared.note(&Event::Session { id, what: SessionEvent::Expired, conn });
+            let silent_since = cx.shared.sessions.lock().get(id).map(|session| session.heard);
+            cx.shared.note(&Event::Ending { id, cause: SessionEnd::Expired, silent_since });
             if !local::end(cx, id) && cx.role.proposes() {
                 self.sessions.push_back(id);
             }

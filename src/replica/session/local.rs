@@ -8,7 +8,7 @@ use crate::error::Code;
 use crate::proto::{CreateKind, MultiCursor, OpCode, Request as Decoded};
 use crate::replica::conn::Conn;
 use crate::replica::context::Context;
-use crate::replica::observe::{Event, SessionEvent};
+use crate::replica::observe::{Event, SessionEnded, SessionEvent};
 use crate::replica::request::Request;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
@@ -48,17 +48,27 @@ pub fn close(cx: &mut Context<'_>, store: &Store, request: &Request) {
     let id = conn.session_id();
     remove(cx, id);
     cx.shared.note(&Event::Session { id, what: SessionEvent::Closed, conn: Some(conn) });
+    note_end(cx, id, Some(conn), true, conn.session().map(|session| session.timeout_ms()));
     request.reply_without_body(cx.shared, store.tree.last_zxid(), Code::Ok, cx.now.mono);
     conn.close_after_flush();
 }
 
 /// Ends a local session and closes its connection. Returns false, and does nothing, if the session is not local.
 pub fn end(cx: &mut Context<'_>, id: SessionId) -> bool {
-    let is_local = cx.shared.sessions.lock().get(id).is_some_and(|session| session.is_local);
-    if is_local && let Some(conn) = remove(cx, id) {
-        cx.drop_conn(&conn, "its session ended");
+    let Some(session) = cx.shared.sessions.lock().get(id).filter(|session| session.is_local) else {
+        return false;
+    };
+    let holder = remove(cx, id);
+    if let Some(conn) = &holder {
+        cx.drop_conn(conn, "its session ended");
     }
-    is_local
+    note_end(cx, id, holder.as_deref(), false, Some(session.timeout_ms));
+    true
+}
+
+fn note_end(cx: &Context<'_>, id: SessionId, conn: Option<&Conn>, by_client: bool, timeout_ms: Option<u32>) {
+    let at_ms = cx.now.wall_ms;
+    cx.shared.note(&Event::Ended(SessionEnded { id, conn, by_client, at_ms, timeout_ms, ephemeral: None }));
 }
 
 fn remove(cx: &mut Context<'_>, id: SessionId) -> Option<Arc<Conn>> {

@@ -11,7 +11,7 @@ pub use expiry::Expiry;
 
 use super::conn::{Conn, Phase};
 use super::context::Context;
-use super::observe::{Event, SessionEvent};
+use super::observe::{Event, SessionEnded, SessionEvent};
 use super::request::{Pending, Source};
 use super::store::Store;
 use crate::session::EXPIRED;
@@ -29,6 +29,7 @@ pub fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId>
     // The client may have resumed the session on a new connection already.
     cx.sessions.holder(id).filter(|holder| holder.id == conn.id)?;
     cx.sessions.take_holder(id);
+    cx.shared.note(&Event::Disconnected(conn));
     if let Some(learner) = cx.role.learner_mut() {
         learner.connection_closed(conn);
     }
@@ -96,20 +97,31 @@ pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &Pending)
                 cx.shared.note(&Event::Session { id, what: SessionEvent::Opened, conn: Some(&origin.conn) });
             }
         }
-        Txn::CloseSession { .. } => {
-            store.sessions.remove(&id.0);
+        Txn::CloseSession { ref paths } => {
+            let timeout = store.sessions.remove(&id.0);
             if matches!(pending.source, Source::Own) {
                 cx.sessions.own_close_applied();
             }
-            cx.shared.sessions.lock().remove(id);
+            let tracked = cx.shared.sessions.lock().remove(id);
             if let Some(leader) = cx.role.leader_mut() {
                 leader.session_ended(id);
             }
             // The connection that asked for the close stays open for its reply.
             let requester = pending.origin().map(|origin| origin.conn.id);
-            if let Some(conn) = cx.sessions.take_holder(id).filter(|conn| Some(conn.id) != requester) {
-                cx.drop_conn(&conn, "its session ended");
+            let holder = cx.sessions.take_holder(id);
+            if let Some(conn) = holder.as_ref().filter(|conn| Some(conn.id) != requester) {
+                cx.drop_conn(conn, "its session ended");
             }
+            let session = tracked.as_ref().or(holder.as_ref().and_then(|conn| conn.session()));
+            cx.shared.note(&Event::Ended(SessionEnded {
+                id,
+                conn: holder.as_deref(),
+                // Servers close sessions with the xid 0, and clients count from 1.
+                by_client: requester.is_some() || pending.record.header.cxid != 0,
+                at_ms: pending.record.header.time,
+                timeout_ms: session.map(|session| session.timeout_ms()).or(timeout.map(i32::unsigned_abs)),
+                ephemeral: paths.iter().flatten().next().map(String::as_str),
+            }));
         }
         Txn::Error { .. }
             if moves::is_move(&pending.record)

@@ -28,10 +28,28 @@ pub struct Known {
     pub name: String,
     /// Everything that he has proven.
     pub ids: Vec<Id>,
+    /// The full Kerberos principal. Roles may name it, although ACLs know only the name that rules make of it.
+    pub principal: Option<Id>,
     /// What he may do; `None` may do nothing.
     pub role: Option<AdminRole>,
     /// The token that proves who this server is, for the answer.
     pub token: Option<Vec<u8>>,
+}
+
+/// The challenge that makes a browser ask for a password.
+pub const BASIC_CHALLENGE: &str = "Basic realm=\"Oxkeeper\", charset=\"UTF-8\"";
+
+/// `logged-out:logged-out`, which the console's script gives the browser in place of the user's password.
+const LOGGED_OUT: &str = "Basic bG9nZ2VkLW91dDpsb2dnZWQtb3V0";
+
+/// Whether the request has a password in the form that browsers send and remember.
+pub fn is_basic(request: &HttpRequest) -> bool {
+    let scheme = request.header(header::AUTHORIZATION).and_then(|text| text.split_whitespace().next());
+    scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("Basic")) && !is_logged_out(request)
+}
+
+pub fn is_logged_out(request: &HttpRequest) -> bool {
+    request.header(header::AUTHORIZATION) == Some(LOGGED_OUT)
 }
 
 /// Proves identities.
@@ -61,7 +79,7 @@ impl Authenticator {
             challenges.push("Negotiate");
         }
         if self.takes_passwords(asked) {
-            challenges.push("Basic realm=\"Oxkeeper\", charset=\"UTF-8\"");
+            challenges.push(BASIC_CHALLENGE);
         }
         challenges
     }
@@ -77,6 +95,9 @@ impl Authenticator {
     ///
     /// What he shows is wrong.
     pub fn identify(&self, asked: &HttpRequest) -> Result<Option<Known>, Refusal> {
+        if is_logged_out(asked) {
+            return Ok(self.by_certificate(asked));
+        }
         let has_header = asked.headers.contains_key(header::AUTHORIZATION);
         let Some(text) = asked.header(header::AUTHORIZATION) else {
             if has_header {
@@ -122,14 +143,14 @@ impl Authenticator {
         // Keys may name the full principal as well as what rules make of it.
         let principal = Id::new("sasl", login.principal.as_str());
         let role = self.role(ids.iter().chain([&principal]));
-        Ok(Known { name: login.principal, ids, role, token })
+        Ok(Known { name: login.principal, ids, principal: Some(principal), role, token })
     }
 
     fn by_certificate(&self, asked: &HttpRequest) -> Option<Known> {
         let certificate = asked.certificate.as_ref()?;
         let ids = x509_identities(&certificate.name, self.x509_super_user.as_deref());
         let role = self.role(ids.iter());
-        Some(Known { name: certificate.name.clone(), ids, role, token: None })
+        Some(Known { name: certificate.name.clone(), ids, principal: None, role, token: None })
     }
 
     fn by_password(&self, asked: &HttpRequest, user_password: Zeroizing<String>) -> Result<Known, Refusal> {
@@ -145,14 +166,14 @@ impl Authenticator {
             AuthOutcome::Added(ids) => {
                 let user = user_password.split(':').next().unwrap_or_default();
                 let role = self.role(ids.iter());
-                Ok(Known { name: user.to_owned(), ids, role, token: None })
+                Ok(Known { name: user.to_owned(), ids, principal: None, role, token: None })
             }
             AuthOutcome::Failed(refusal) | AuthOutcome::Closed(refusal) => Err(refusal),
         }
     }
 
     /// The highest role that one of these gives.
-    fn role<'a>(&self, ids: impl Iterator<Item = &'a Id> + Clone) -> Option<AdminRole> {
+    pub fn role<'a>(&self, ids: impl Iterator<Item = &'a Id> + Clone) -> Option<AdminRole> {
         // A password proves a name that whoever makes it up has made up: everybody has one.
         let is_meant = |wanted: &ConfiguredId, id: &Id| {
             let is_wildcard = wanted.id().is(b"*") && id.scheme != "digest";

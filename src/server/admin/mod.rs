@@ -11,7 +11,9 @@
 //! | `probes` | probes of orchestrators and load balancers |
 //! | `pages` | the console |
 //! | `problems`, `search` | what is wrong here; znodes by their names |
-//! | `members` | what the other members say of themselves |
+//! | `browse`, `limit_use` | a page of a znode's children; how much of each limit is used |
+//! | `members`, `reports` | asking the other members, and answering them |
+//! | `ensemble_view`, `session_lists` | the answers of all members, joined |
 //! | [`rescue`] | super rights for a time, given by root on this machine |
 //!
 //! # Invariants
@@ -21,14 +23,19 @@
 //!   costs a warning.
 
 mod actions;
+mod browse;
+mod ensemble_view;
 pub mod identity;
 mod initiator;
+mod limit_use;
 mod members;
 pub mod pages;
 mod probes;
 mod problems;
+mod reports;
 pub mod rescue;
 mod search;
+mod session_lists;
 mod shed;
 mod site;
 pub mod snapshots;
@@ -77,7 +84,9 @@ pub fn open(
     names: &Arc<NamePolicy>,
 ) -> Result<Vec<JoinHandle<()>>, Failure> {
     let admin = &settings.admin;
+    let answer_inquiries = |is_open| reports::answer_inquiries(front, settings, providers, is_open);
     if !admin.enable_server {
+        answer_inquiries(false);
         return Ok(Vec::new());
     }
     let tls = wire(settings)?;
@@ -95,6 +104,7 @@ pub fn open(
                 return Err(failure);
             }
             warn!("{}; the server goes on without", failure.text);
+            answer_inquiries(false);
             return Ok(Vec::new());
         }
     };
@@ -102,7 +112,9 @@ pub fn open(
     let local = listener.local_addr().map_err(failed)?;
     let spnego = admin.auth.kerberos.then(|| spnego(settings, names)).transpose()?;
     let open = !admin.auth.is_written && is_loopback(local.ip());
+    answer_inquiries(open);
     let site = AdminSite {
+        console: pages::Console::new(settings, front),
         front: Arc::clone(front),
         authenticator: Authenticator::new(
             &admin.auth,

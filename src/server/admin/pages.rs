@@ -1,42 +1,46 @@
-//! The console: pages out of the live server, as far as whoever asks may see them.
+//! The console: collects what each page shows, as far as the user may see it.
 //!
 //! # Invariants
 //!
-//! * A znode is shown to whom a client with the same identity would be let read it; nobody's address is an
-//!   identity here.
-//! * The state is held for one znode, or for a list that is bounded.
+//! * The user's address is no identity here. ACLs see only what the user has proven.
+//! * Every list is bounded, and the state is locked for one znode or one bounded step at a time.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
-use super::actions;
-use super::identity::Known;
-use super::members::ask_members;
+use maud::{Markup, html};
+
+use super::ensemble_view::{Reports, SiteMap, ensemble_problems, member_lines};
+use super::identity::{Known, is_basic};
+use super::limit_use::limit_lines;
+use super::members::{Answers, Members, NoAnswer};
 use super::problems::problems;
 use super::search::search;
 use super::source::LiveSource;
+use super::{actions, browse, reports, session_lists};
 use crate::admin::console::action::Action;
-use crate::admin::console::overview::{Expiry, Follows, Overview};
-use crate::admin::console::sessions::{SessionLine, WatchLine, sessions, watches};
+use crate::admin::console::overview::{EnsembleView, Expiry, Overview};
+use crate::admin::console::report::{Answer, Position, Problem, Question, SessionList, SessionQuery, Viewer};
+use crate::admin::console::sessions::{SessionsPage, list_named};
 use crate::admin::console::tree::{Search, Znode, audit_trail, tree};
-use crate::admin::console::usage::{Demand, usage};
-use crate::admin::console::{self, Frame};
+use crate::admin::console::usage::{Demand, WatchLine, usage, watches};
+use crate::admin::console::{self, Cell, Frame};
+use crate::admin::facts::MemberFacts;
 use crate::admin::{AdminSource as _, Item, SessionsStatus, Source as _};
 use crate::audit::records::of_znode;
-use crate::auth::rules::{AdminRole, Rule, SEES_HASHES, rule};
-use crate::auth::{Caller, Identities, Providers, any_of, masked};
-use crate::limits::{CONSOLE_DATA, CONSOLE_LIST_BYTES, CONSOLE_ROWS, CONSOLE_USAGE};
-use crate::net::http::{HttpRequest, Method, Reply, StatusCode, header};
+use crate::auth::rules::AdminRole;
+use crate::auth::{Caller, Identities, Providers};
+use crate::config::Settings;
+use crate::config::quorum::MemberKind;
+use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_NAME_CHARS, CONSOLE_ROWS, CONSOLE_USAGE};
+use crate::net::http::{HttpRequest, Method, Reply, ReplyBody, StatusCode, header};
 use crate::os::clock;
-use crate::proto::OpCode;
-use crate::replica::Shared;
 use crate::server::clients::front::Front;
-use crate::server::telemetry::scrape::limits;
 use crate::types::decision::RecordsOfZnode;
-use crate::types::{Id, ServerId, SessionId};
+use crate::types::{ServerRole, SessionId};
 
-pub use crate::admin::console::escape;
+/// Seconds between two refreshes of a page that is cheap, and of one that may examine a million znodes.
+const REFRESH_OFTEN: u32 = 5;
+const REFRESH_SELDOM: u32 = 30;
 
 /// The pages, by their paths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,87 +77,267 @@ impl Page {
     }
 }
 
-/// Who looks.
-pub struct Looker<'a> {
-    /// Who he is, if he has shown it.
-    pub known: Option<&'a Known>,
+/// What the console keeps between requests.
+pub struct Console {
+    members: Members,
+    sites: SiteMap,
+    /// Whether inquiries are encrypted for a verified host, so that they may carry the hash of a password.
+    has_confidential_links: bool,
+}
+
+impl Console {
+    pub fn new(settings: &Settings, front: &Front) -> Console {
+        Console {
+            members: Members::new(front.inquiries.clone()),
+            sites: SiteMap::new(&settings.quorum.ensemble, &settings.quorum.second_site),
+            has_confidential_links: settings.quorum.ssl_quorum && settings.tls.quorum.hostname_verification,
+        }
+    }
+}
+
+/// One request to the console.
+pub struct Visit<'a> {
+    pub console: &'a Console,
+    pub front: &'a Front,
+    pub source: &'a LiveSource<'a>,
+    pub request: &'a HttpRequest,
+    /// The user, after a login.
+    pub user: Option<&'a Known>,
     /// The schemes of ACLs.
     pub providers: &'a Providers,
-    /// Where commands are.
+    /// The path of the admin commands.
     pub commands: &'a str,
 }
 
-impl Looker<'_> {
-    fn name(&self) -> &str {
-        self.known.map_or("without identity", |known| known.name.as_str())
+impl Visit<'_> {
+    pub fn page(&self, page: Page) -> Reply {
+        if self.request.method == Method::POST {
+            return Reply::text(StatusCode::METHOD_NOT_ALLOWED, "pages only look\n")
+                .with(header::ALLOW, "GET, HEAD");
+        }
+        let asset = |content_type, text: &'static str| {
+            guarded(Reply::new(StatusCode::OK, content_type, ReplyBody::Bytes(text.into())))
+        };
+        let path = self.parameter("path").unwrap_or("/");
+        let (title, at, refresh, content) = match page {
+            Page::Style => return asset("text/css; charset=utf-8", console::STYLE),
+            Page::Script => return asset("text/javascript; charset=utf-8", console::SCRIPT),
+            Page::Overview => ("Overview", "/", Some(REFRESH_OFTEN), self.overview().html()),
+            Page::Sessions => ("Sessions", "/console/sessions", Some(REFRESH_OFTEN), self.sessions().html()),
+            Page::Watches => ("Watches", "/console/watches", Some(REFRESH_SELDOM), of_watches(self.source)),
+            Page::Usage => ("Usage", "/console/usage", Some(REFRESH_SELDOM), self.usage()),
+            Page::Tree => (
+                path,
+                "/console/tree",
+                self.parameter("find").is_none().then_some(REFRESH_SELDOM),
+                self.tree(path),
+            ),
+        };
+        guarded(Reply::html(StatusCode::OK, Frame { refresh, ..self.frame(title, at) }.page(&content)))
+    }
+
+    /// Asks for confirmation, or carries the action out on a POST. Returns the page, and the outcome if it was tried.
+    pub fn action(&self, action: Action) -> (Reply, Option<Result<(), String>>) {
+        let outcome = (self.request.method == Method::POST).then(|| match action {
+            Action::EndSession(id) => actions::end_session(self.front, id),
+            Action::Transfer(to) => actions::transfer(self.front, Some(to)),
+        });
+        let content = outcome.as_ref().map_or_else(|| action.question(), |outcome| action.outcome(outcome));
+        let status = if matches!(outcome, Some(Err(_))) { StatusCode::CONFLICT } else { StatusCode::OK };
+        (guarded(Reply::html(status, self.frame(&action.title(), action.origin()).page(&content))), outcome)
+    }
+
+    fn parameter(&self, name: &str) -> Option<&str> {
+        self.request.parameter(name).filter(|value| !value.trim().is_empty())
     }
 
     fn operates(&self) -> bool {
-        self.known.is_some_and(|known| known.role >= Some(AdminRole::Operate))
+        self.user.is_some_and(|user| user.role >= Some(AdminRole::Operate))
     }
 
-    fn identities(&self) -> Identities {
-        let ids: &[Id] = self.known.map_or(&[], |known| known.ids.as_slice());
-        ids.into()
-    }
-}
-
-/// Answers a page.
-pub fn page(
-    page: Page,
-    asked: &HttpRequest,
-    source: &LiveSource<'_>,
-    front: &Front,
-    looker: &Looker<'_>,
-) -> Reply {
-    if asked.method == Method::POST {
-        return Reply::text(StatusCode::METHOD_NOT_ALLOWED, "pages only look\n")
-            .with(header::ALLOW, "GET, HEAD");
-    }
-    let typed = |content_type, text: &'static str| {
-        let body = crate::net::http::ReplyBody::Bytes(text.into());
-        guarded(Reply::new(StatusCode::OK, content_type, body))
-    };
-    let path = asked.parameter("path").filter(|path| !path.is_empty()).unwrap_or("/");
-    let shared = front.serving().map(|serving| &serving.shared);
-    let (title, at, body) = match page {
-        Page::Style => return typed("text/css; charset=utf-8", console::STYLE),
-        Page::Script => return typed("text/javascript; charset=utf-8", console::SCRIPT),
-        Page::Overview => ("Overview", "/", overview(source, front, looker).html()),
-        Page::Sessions => ("Sessions", "/console/sessions", of_sessions(source, shared, looker)),
-        Page::Watches => ("Watches", "/console/watches", of_watches(source)),
-        Page::Usage => ("Usage", "/console/usage", of_usage(source, front)),
-        Page::Tree => {
-            let trail = records(path, front, looker).map(|records| audit_trail(&records));
-            (path, "/console/tree", of_tree(path, asked, shared, looker) + &trail.unwrap_or_default())
+    fn frame<'a>(&'a self, title: &'a str, at: &'a str) -> Frame<'a> {
+        let mode = self.source.serving().then(|| self.source.server().mode);
+        let role = mode.map_or("not serving", ServerRole::as_str);
+        let server = match self.front.ensemble_status() {
+            Some(status) => format!("member {}, {role}", status.me.0),
+            None => role.to_owned(),
+        };
+        Frame {
+            title,
+            at,
+            user: self.user.map(|user| user.name.as_str()),
+            can_log_out: is_basic(self.request),
+            server: Some(Cell::state(mode.is_some_and(|mode| mode != ServerRole::ReadOnly), server)),
+            commands: self.commands,
+            refresh: None,
+            now_ms: clock::wall_ms(),
         }
-    };
-    guarded(Reply::html(StatusCode::OK, frame(title, at, source, looker).page(&body)))
+    }
+
+    fn ask_members(&self, facts: &MemberFacts, question: &Question) -> Answers {
+        let port = u16::try_from(self.front.facts.client_port()).ok().filter(|port| *port > 0);
+        self.console.members.ask(facts, port, question)
+    }
+
+    fn overview(&self) -> Overview {
+        let (ensemble, problems) = match self.source.member() {
+            Some(facts) => {
+                let (view, problems) = self.ensemble(&facts);
+                (Some(view), problems)
+            }
+            None => (None, problems(self.front, clock::wall_ms() / 1000)),
+        };
+        Overview {
+            now: clock::now(),
+            problems,
+            ensemble,
+            history: self.front.metrics.history.points(),
+            server: self.source.server(),
+            gauges: self.source.gauges(),
+            expiries: self.expiries(),
+        }
+    }
+
+    fn ensemble(&self, facts: &MemberFacts) -> (EnsembleView, Vec<Problem>) {
+        let me = facts.me.0.cast_unsigned();
+        // Taken first, because a silent member delays the page and would make this one seem to be ahead of the others.
+        let own = reports::status(self.front);
+        let votes = |id: &u64| {
+            facts.ensemble.members.get(id).is_some_and(|member| member.role == MemberKind::Participant)
+        };
+        let successors =
+            own.learners.iter().map(|(id, _)| *id).filter(|id| self.operates() && votes(id)).collect();
+        let mut reports = Reports::from([(me, Ok(own))]);
+        for (id, answer) in self.ask_members(facts, &Question::Status) {
+            let report = answer.and_then(|answer| match answer {
+                Answer::Status(report) => Ok(report),
+                Answer::Sessions(_) | Answer::Withheld(_) => Err(NoAnswer::Unsupported),
+            });
+            reports.insert(id, report);
+        }
+        let members = member_lines(&facts.ensemble, &self.console.sites, &reports);
+        let problems = ensemble_problems(&facts.ensemble, &members);
+        (EnsembleView { me, config_version: facts.ensemble.version, members, successors }, problems)
+    }
+
+    fn expiries(&self) -> Vec<Expiry> {
+        let now = clock::wall_ms();
+        let certificate = |(port, ends): (&str, i64)| Expiry {
+            what: format!("Certificate of the {port} port"),
+            left_ms: ends.saturating_mul(1000) - now,
+        };
+        let mut expiries: Vec<Expiry> = self.front.certificates().into_iter().map(certificate).collect();
+        if let SessionsStatus::Tracker { global, .. } = self.source.sessions()
+            && let Some((at, _)) = global.buckets.first()
+        {
+            let what = format!("The next of {} sessions, unless its client is heard", global.len());
+            expiries.push(Expiry { what, left_ms: at - now });
+        }
+        expiries
+    }
+
+    fn sessions(&self) -> SessionsPage {
+        let query = SessionQuery {
+            list: self.parameter("show").and_then(list_named).unwrap_or_default(),
+            find: self
+                .parameter("find")
+                .unwrap_or_default()
+                .trim()
+                .chars()
+                .take(CONSOLE_NAME_CHARS)
+                .collect(),
+            after: self.parameter("after").and_then(Position::parse),
+            ids: Vec::new(),
+        };
+        let mut page = SessionsPage { operates: self.operates(), ..SessionsPage::default() };
+        let Some(shared) = self.front.shared() else { return page };
+        page.total = shared.store().sessions.len() as u64;
+        let mut reports;
+        (reports, page.missing) = self.session_reports(&query);
+        if query.list == SessionList::Live {
+            (page.live, page.next) = session_lists::live(shared, &query, reports);
+        } else {
+            // Only the member that knew the client finds a session by its name, and the cause is known elsewhere.
+            let ids = session_lists::ended_ids(&reports);
+            if !query.find.is_empty() && !ids.is_empty() {
+                reports.extend(self.session_reports(&SessionQuery { ids, ..query.clone() }).0);
+            }
+            (page.ended, page.next) = session_lists::ended(reports);
+        }
+        SessionsPage { query, ..page }
+    }
+
+    /// The reports of all members, and the reasons of those that gave none.
+    fn session_reports(&self, query: &SessionQuery) -> (session_lists::Reports, Vec<(u64, String)>) {
+        let facts = self.source.member();
+        let me = facts.as_ref().map(|facts| facts.me.0.cast_unsigned());
+        let mut reports = vec![(me, reports::sessions(self.front, query))];
+        let mut missing = Vec::new();
+        let question = Question::Sessions { viewer: self.viewer(), query: query.clone() };
+        for (id, answer) in facts.iter().flat_map(|facts| self.ask_members(facts, &question)) {
+            match answer {
+                Ok(Answer::Sessions(report)) => reports.push((Some(id), report)),
+                Ok(Answer::Withheld(why)) => missing.push((id, why.to_string())),
+                Ok(Answer::Status(_)) => missing.push((id, NoAnswer::Unsupported.to_string())),
+                Err(why) => missing.push((id, why.to_string())),
+            }
+        }
+        (reports, missing)
+    }
+
+    fn viewer(&self) -> Viewer {
+        let ids = self.user.iter().flat_map(|user| user.ids.iter().chain(&user.principal));
+        let ids = ids.filter(|id| id.scheme != "digest" || self.console.has_confidential_links);
+        Viewer {
+            ids: ids.map(|id| (id.scheme.clone(), id.id.clone())).collect(),
+            uses_https: self.request.secure,
+            has_certificate: self.request.certificate.is_some(),
+        }
+    }
+
+    fn usage(&self) -> Markup {
+        let rules = self.front.fair_share.rules();
+        let demand = Demand {
+            clients: self.front.metrics.principals.first(CONSOLE_USAGE),
+            prefixes: self.front.metrics.prefixes.first(CONSOLE_USAGE),
+            limits: self
+                .front
+                .shared()
+                .map(|shared| limit_lines(&rules, shared, self.providers))
+                .unwrap_or_default(),
+        };
+        usage(&self.source.usage("/", 2, CONSOLE_USAGE).unwrap_or_default(), &demand)
+    }
+
+    /// One znode, and what was searched for below it.
+    fn tree(&self, path: &str) -> Markup {
+        let identities: Identities = self.user.map_or(&[][..], |user| &user.ids).into();
+        let caller = Caller { providers: self.providers, identities: &identities };
+        let shared = self.front.serving().map(|serving| &serving.shared);
+        let found = self.parameter("find").map(str::trim).zip(shared).map(|(part, shared)| {
+            let found = search(shared, caller, path, part);
+            Search { part, paths: found.paths, cut: found.cut }
+        });
+        let after = self.request.parameter("after").unwrap_or_default();
+        let znode = shared.map_or(Znode::Missing, |shared| browse::znode(shared, caller, path, after));
+        html! {
+            (tree(path, &znode, self.parameter("as") == Some("hex"), found.as_ref()))
+            @if let Some(records) = self.audit_records(path) { (audit_trail(&records)) }
+        }
+    }
+
+    /// Audit records name users whatever the ACL says, so only operators see them.
+    fn audit_records(&self, path: &str) -> Option<RecordsOfZnode> {
+        let file = self.front.audit().filter(|_| self.operates())?.trail().file()?;
+        of_znode(file, path, CONSOLE_USAGE).ok()
+    }
 }
 
-/// Asks whether an action is meant, or does it if that is `confirmed`. Returns the page, and the outcome if it was tried.
-pub fn action(
-    action: Action,
-    confirmed: bool,
-    source: &LiveSource<'_>,
-    front: &Front,
-    looker: &Looker<'_>,
-) -> (Reply, Option<Result<(), String>>) {
-    let outcome = confirmed.then(|| match action {
-        Action::EndSession(id) => actions::end_session(front, id),
-        Action::Transfer(to) => actions::transfer(front, Some(to)),
-    });
-    let body = outcome.as_ref().map_or_else(|| action.question(), |outcome| action.outcome(outcome));
-    let status = if matches!(outcome, Some(Err(_))) { StatusCode::CONFLICT } else { StatusCode::OK };
-    (
-        guarded(Reply::html(status, frame(&action.title(), action.origin(), source, looker).page(&body))),
-        outcome,
-    )
-}
-
-fn frame<'a>(title: &'a str, at: &'a str, source: &LiveSource<'_>, looker: &'a Looker<'_>) -> Frame<'a> {
-    let mode = source.serving().then(|| source.server().mode);
-    Frame { title, at, who: looker.name(), mode, commands: looker.commands }
+/// The page after a logout. It tells nothing about the server.
+pub fn logged_out(status: StatusCode) -> Reply {
+    let content = html! { p { "The browser has forgotten your password. " a href="/" { "Log in again" } } };
+    let frame = Frame { title: "Logged out", now_ms: clock::wall_ms(), ..Frame::default() };
+    guarded(Reply::html(status, frame.page(&content)))
 }
 
 /// What browsers are told about every page.
@@ -165,87 +349,7 @@ pub fn guarded(reply: Reply) -> Reply {
         .with(header::REFERRER_POLICY, "same-origin")
 }
 
-fn overview(source: &LiveSource<'_>, front: &Front, looker: &Looker<'_>) -> Overview {
-    let now = clock::wall_ms();
-    let mut expiries = Vec::new();
-    for (port, ends) in front.certificates() {
-        let what = format!("Certificate of the {port} port");
-        expiries.push(Expiry { what, left_ms: ends.saturating_mul(1000) - now });
-    }
-    if let SessionsStatus::Tracker { global, .. } = source.sessions()
-        && let Some((at, _)) = global.buckets.first()
-    {
-        expiries.push(Expiry {
-            what: format!("The next of {} sessions, unless its client is heard", global.len()),
-            left_ms: at - now,
-        });
-    }
-    let learners =
-        front.ensemble_status().map(|ensemble_status| ensemble_status.learners()).unwrap_or_default();
-    let member = source.member();
-    let in_step: Vec<ServerId> = learners.iter().map(|learner| learner.server).collect();
-    let port = u16::try_from(front.facts.client_port()).ok().filter(|port| *port > 0);
-    Overview {
-        problems: problems(front, member.as_ref(), &in_step, now / 1000),
-        history: front.metrics.history.points(),
-        serving: source.serving(),
-        server: source.server(),
-        gauges: source.gauges(),
-        told: member.as_ref().map(|member| ask_members(member, port)).unwrap_or_default(),
-        member,
-        followers: learners.into_iter().map(|l| Follows { server: l.server, acked: l.acked }).collect(),
-        expiries,
-        operates: looker.operates(),
-    }
-}
-
-fn of_sessions(source: &LiveSource<'_>, shared: Option<&Arc<Shared>>, looker: &Looker<'_>) -> String {
-    let Some(shared) = shared else { return sessions(&[], 0, false) };
-    let now = clock::wall_ms();
-    let mut lines = BTreeMap::new();
-    let mut total = 0;
-    let empty = |id| SessionLine {
-        id,
-        client: String::new(),
-        who: String::new(),
-        timeout_ms: 0,
-        ephemerals: 0,
-        watches: None,
-        left_ms: None,
-    };
-    match source.sessions() {
-        SessionsStatus::Tracker { global, .. } => {
-            total += global.len();
-            let each = global.buckets.iter().flat_map(|(at, ids)| ids.iter().map(move |id| (*id, *at)));
-            for (id, at) in each.take(CONSOLE_ROWS) {
-                let timeout = shared.with_sessions(|all| all.get(id).map_or(0, |session| session.timeout_ms));
-                lines.insert(
-                    id,
-                    SessionLine { timeout_ms: timeout.into(), left_ms: Some(at - now), ..empty(id) },
-                );
-            }
-        }
-        SessionsStatus::Learner { global, .. } => {
-            total += global.len();
-            for (id, timeout) in global.into_iter().take(CONSOLE_ROWS) {
-                lines.insert(id, SessionLine { timeout_ms: timeout.into(), ..empty(id) });
-            }
-        }
-    }
-    for conn in shared.connections() {
-        let Some(line) = lines.get_mut(&conn.session_id()) else { continue };
-        line.client = conn.peer.to_string();
-        line.watches = Some(shared.with_watches(|watches| watches.count_of(conn.id)));
-        line.timeout_ms = conn.session().map_or(0, |session| i64::from(session.timeout_ms()));
-        line.who = conn.login().map(|login| login.principal.clone()).unwrap_or_default();
-    }
-    for line in lines.values_mut() {
-        line.ephemerals = shared.store().tree.ephemerals_of(line.id.0);
-    }
-    sessions(&lines.into_values().collect::<Vec<_>>(), total, looker.operates())
-}
-
-fn of_watches(source: &LiveSource<'_>) -> String {
+fn of_watches(source: &LiveSource<'_>) -> Markup {
     let mut lines: Vec<WatchLine> = Vec::new();
     let mut bytes = 0;
     source.watches_by_path(&mut |item| {
@@ -266,67 +370,4 @@ fn of_watches(source: &LiveSource<'_>) -> String {
         ControlFlow::Continue(())
     });
     watches(source.watch_summary(), &lines)
-}
-
-fn of_usage(source: &LiveSource<'_>, front: &Front) -> String {
-    let demand = Demand {
-        clients: front.metrics.principals.first(CONSOLE_USAGE),
-        prefixes: front.metrics.prefixes.first(CONSOLE_USAGE),
-        limits: limits(&front.fair_share),
-    };
-    usage(&source.usage("/", 2, CONSOLE_USAGE).unwrap_or_default(), &demand)
-}
-
-/// What the audit files tell of a znode, for whom may operate the server: they name users whatever the ACL says.
-fn records(path: &str, front: &Front, looker: &Looker<'_>) -> Option<RecordsOfZnode> {
-    let file = front.audit().filter(|_| looker.operates())?.trail().file()?;
-    of_znode(file, path, CONSOLE_USAGE).ok()
-}
-
-/// One znode, and what was searched for below it.
-fn of_tree(path: &str, asked: &HttpRequest, shared: Option<&Arc<Shared>>, looker: &Looker<'_>) -> String {
-    let part = asked.parameter("find").map(str::trim).filter(|part| !part.is_empty());
-    let found = part.zip(shared).map(|(part, shared)| {
-        let identities = looker.identities();
-        let caller = Caller { providers: looker.providers, identities: &identities };
-        let found = search(shared, caller, path, part);
-        Search { part, paths: found.paths, cut: found.cut }
-    });
-    tree(path, &znode(path, shared, looker), asked.parameter("as") == Some("hex"), found.as_ref())
-}
-
-/// The znode, as far as its ACL lets the looker see it.
-fn znode(path: &str, shared: Option<&Arc<Shared>>, looker: &Looker<'_>) -> Znode {
-    let Some(shared) = shared else { return Znode::Missing };
-    let identities = looker.identities();
-    let caller = Caller { providers: looker.providers, identities: &identities };
-    let may = |acl: &[crate::types::Acl], op: OpCode| match rule(op) {
-        Rule::Node(bits) => any_of(acl, bits, caller),
-        _ => false,
-    };
-    let store = shared.store();
-    let Some(node) = store.tree.get(path) else { return Znode::Missing };
-    let acl = node.acl();
-    let told = may(acl, OpCode::GetAcl).then(|| match any_of(acl, SEES_HASHES, caller) {
-        true => acl.to_vec(),
-        false => masked(acl),
-    });
-    if !may(acl, OpCode::GetData) || !may(acl, OpCode::GetChildren2) {
-        return Znode::Forbidden { acl: told };
-    }
-    let mut children = Vec::new();
-    let mut bytes = 0;
-    for name in node.children().take(CONSOLE_ROWS) {
-        children.push(name.to_owned());
-        // The link of each child has the whole path.
-        bytes += path.len() + name.len();
-        if bytes > CONSOLE_LIST_BYTES {
-            break;
-        }
-    }
-    let data = node.data().map(|data| data.get(..CONSOLE_DATA).unwrap_or(data).to_vec());
-    let stat = node.stat();
-    drop(store);
-    children.sort_unstable();
-    Znode::Shown { stat, data, acl: told.unwrap_or_default(), children }
 }

@@ -1,16 +1,14 @@
-//! What is wrong at this server, for the top of the console's first page.
+//! What is wrong at this server, for the top of every member's console.
 //!
 //! # Invariants
 //!
 //! * Each problem comes with what to do about it. The same figures are in the metrics, with alerts of the same bounds.
 
-use crate::admin::console::overview::Problem;
-use crate::admin::facts::MemberFacts;
-use crate::config::quorum::MemberKind;
+use crate::admin::console::report::Problem;
+use crate::admin::console::units;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 use crate::server::clients::front::Front;
-use crate::types::ServerId;
 use crate::types::usage::is_near;
 
 /// Time before a certificate's end from which on it is a problem, s.
@@ -23,12 +21,9 @@ const UNDER_WAY: usize = 1000;
 const SITE_LAG: u64 = 10;
 
 /// Everything that is known to be wrong; `now` is Unix time in seconds.
-pub fn problems(front: &Front, member: Option<&MemberFacts>, in_step: &[ServerId], now: i64) -> Vec<Problem> {
+pub fn problems(front: &Front, now: i64) -> Vec<Problem> {
     let mut all = Vec::new();
-    let mut add = |what: String, cure: &str| all.push(Problem { what, cure: cure.to_owned() });
-    if let Some(away) = member.and_then(|member| one_failure_left(member, in_step)) {
-        add(format!("one more failure takes the quorum: {away}"), "start these servers, or see their logs");
-    }
+    let mut add = |what: String, remedy: &str| all.push(Problem::new(what, remedy));
     for (port, end) in front.certificates() {
         if end - now < CERTIFICATE_ENDS {
             let days = (end - now).max(0) / 86_400;
@@ -39,7 +34,7 @@ pub fn problems(front: &Front, member: Option<&MemberFacts>, in_step: &[ServerId
     for (dir, path) in [("dataDir", &front.facts.snapshots), ("dataLogDir", &front.facts.logs)] {
         let Ok(Some(space)) = RealDisk::new().space(path) else { continue };
         if space.free < space.total / 100 * DISK_FREE {
-            let what = format!("the disk of {dir} has {} MB left", space.free / 1_000_000);
+            let what = format!("the disk of {dir} has {} left", units::bytes(space.free));
             add(what, "make room: without it nothing can be written any more");
         }
     }
@@ -72,11 +67,6 @@ fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)>
             own.site_unconfirmed.get(),
             "the other site does not answer and may have been promoted",
             "restore the connection, or see oxkeeper promote --dry-run",
-        ),
-        (
-            own.site_standby_away.get(),
-            "members of the standby site do not follow",
-            "start them, or see their logs",
         ),
         (
             own.relearning.get(),
@@ -112,21 +102,4 @@ fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)>
         ),
     ];
     switches.into_iter().filter(|(count, _, _)| *count > 0).map(|(_, what, cure)| (what, cure))
-}
-
-/// At a leader whose quorum would not survive the next failure: who is away.
-fn one_failure_left(member: &MemberFacts, in_step: &[ServerId]) -> Option<String> {
-    if !member.leads() {
-        return None;
-    }
-    let voters = member.ensemble.members.iter().filter(|(_, line)| line.role == MemberKind::Participant);
-    let voters: Vec<ServerId> =
-        voters.map(|(id, _)| ServerId(i64::try_from(*id).unwrap_or(i64::MAX))).collect();
-    let is_there = |id: &ServerId| *id == member.me || in_step.contains(id);
-    let there = voters.iter().filter(|id| is_there(id)).count();
-    if voters.len() < 3 || there > voters.len() / 2 + 1 {
-        return None;
-    }
-    let away: Vec<String> = voters.iter().filter(|id| !is_there(id)).map(|id| id.0.to_string()).collect();
-    (!away.is_empty()).then(|| format!("away are {}", away.join(", ")))
 }

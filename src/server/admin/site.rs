@@ -13,15 +13,17 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use maud::{PreEscaped, html};
 use tracing::{info, warn};
 
 use super::actions::parse_session;
-use super::identity::{Authenticator, Known};
+use super::identity::{Authenticator, BASIC_CHALLENGE, Known, is_basic, is_logged_out};
 use super::initiator::Initiator;
-use super::pages::{self, Page};
+use super::pages::{self, Console, Page, Visit};
 use super::snapshots::Snapshots;
 use super::source::{LiveSource, Told};
 use crate::admin::console::action::{Action, END_SESSION, TRANSFER};
+use crate::admin::console::html::LOGOUT;
 use crate::admin::{Command, answers, json};
 use crate::auth::rules::AdminRole;
 use crate::auth::sasl::Refusal;
@@ -34,6 +36,7 @@ use crate::types::ServerId;
 pub struct AdminSite {
     /// The server.
     pub front: Arc<Front>,
+    pub console: Console,
     /// Who is who.
     pub authenticator: Authenticator,
     /// `admin.commandURL`, without a slash at its end.
@@ -90,6 +93,9 @@ impl AdminSite {
         if ![Method::GET, Method::HEAD, Method::POST].contains(&asked.method) {
             let reply = Reply::text(StatusCode::METHOD_NOT_ALLOWED, "GET, HEAD and POST are taken\n");
             return reply.with(header::ALLOW, "GET, HEAD, POST");
+        }
+        if asked.path == LOGOUT {
+            return log_out(&asked);
         }
         let path = asked.path.clone();
         let place = self.place(&path);
@@ -155,6 +161,13 @@ impl AdminSite {
         if role >= Some(needed) || self.root_role(known, needed).is_some() {
             return Ok(());
         }
+        if role.is_none() && is_basic(asked) {
+            // Any password proves some digest, so a mistyped one looks like a user without a role. After a 403 the
+            // browser would keep sending it.
+            let why = "Not authenticated: wrong user or password, or the user has no role in admin.auth";
+            self.denied(asked, Some(known), place, why);
+            return Err(Box::new(self.challenge(asked, place, why)));
+        }
         let why = format!("Not authorized: this needs the role {0}; see admin.auth.{0}", needed.name());
         self.denied(asked, Some(known), place, &why);
         Err(Box::new(refuse(StatusCode::FORBIDDEN, place, &why)))
@@ -183,6 +196,10 @@ impl AdminSite {
         if refusal.is_none() && AdminSite::needed(place) > AdminRole::Read {
             self.denied(asked, None, place, text);
         }
+        self.challenge(asked, place, text)
+    }
+
+    fn challenge(&self, asked: &HttpRequest, place: &Place<'_>, text: &str) -> Reply {
         let mut reply = refuse(StatusCode::UNAUTHORIZED, place, text);
         for challenge in self.authenticator.challenges(asked) {
             reply = reply.with(header::WWW_AUTHENTICATE, challenge);
@@ -209,12 +226,19 @@ impl AdminSite {
 
     fn give(&self, asked: HttpRequest, place: &Place<'_>, known: Option<&Known>) -> Reply {
         let source = LiveSource::new(&self.front, &self.told);
-        let looker =
-            pages::Looker { known, providers: self.authenticator.providers(), commands: &self.commands };
+        let visit = Visit {
+            console: &self.console,
+            front: &self.front,
+            source: &source,
+            request: &asked,
+            user: known,
+            providers: self.authenticator.providers(),
+            commands: &self.commands,
+        };
         match place {
             Place::List => pages::guarded(Reply::html(StatusCode::OK, self.links())),
-            Place::Page(page) => pages::page(*page, &asked, &source, &self.front, &looker),
-            Place::EndSession | Place::Transfer => self.action(&asked, place, &source, &looker),
+            Place::Page(page) => visit.page(*page),
+            Place::EndSession | Place::Transfer => self.action(place, &visit),
             Place::Command(name) => match Command::parse(name) {
                 Some(command) => self.command(command, name, asked, known, &source),
                 None => Reply::json(StatusCode::OK, json::print(&answers::unknown(name))),
@@ -223,13 +247,9 @@ impl AdminSite {
         }
     }
 
-    fn action(
-        &self,
-        asked: &HttpRequest,
-        place: &Place<'_>,
-        source: &LiveSource<'_>,
-        looker: &pages::Looker<'_>,
-    ) -> Reply {
+    fn action(&self, place: &Place<'_>, visit: &Visit<'_>) -> Reply {
+        let asked = visit.request;
+        let user = visit.user.map(|known| known.name.as_str());
         let action = match place {
             Place::EndSession => asked.parameter("session").and_then(parse_session).map(Action::EndSession),
             _ => {
@@ -241,15 +261,12 @@ impl AdminSite {
             return refuse(StatusCode::BAD_REQUEST, place, &why);
         };
         if asked.method == Method::POST
-            && let user = looker.known.map(|known| known.name.as_str())
             && let Some(refusal) = self.unrecorded(user, asked.peer.ip(), place, &action.title())
         {
             return refusal;
         }
-        let (reply, outcome) =
-            pages::action(action, asked.method == Method::POST, source, &self.front, looker);
+        let (reply, outcome) = visit.action(action);
         if let Some(outcome) = outcome {
-            let user = looker.known.map(|known| known.name.as_str());
             let code = if outcome.is_ok() { Code::Ok } else { Code::SystemError };
             warn!(peer = %asked.peer, who = ?user.unwrap_or_default(), ?outcome, "console: {}", action.title());
             self.audited(user, asked.peer.ip(), place, code, &action.title());
@@ -314,12 +331,17 @@ impl AdminSite {
 
     /// The list of commands, as ZooKeeper's.
     fn links(&self) -> String {
-        let link = |command: &Command| {
-            let (prefix, name) = (pages::escape(&self.commands), command.name());
-            format!("<a href=\"{prefix}/{name}\">{name}</a>\n<br/>\n")
-        };
-        Command::ALL.iter().map(link).collect()
+        let names = Command::ALL.iter().map(|command| command.name());
+        html! { @for name in names { a href={ (self.commands) "/" (name) } { (name) } (PreEscaped("\n<br/>\n")) } }.into_string()
     }
+}
+
+/// Makes a browser forget its password: it drops one that is refused, and keeps the placeholder that the script sends.
+fn log_out(request: &HttpRequest) -> Reply {
+    if is_logged_out(request) {
+        return pages::logged_out(StatusCode::OK);
+    }
+    pages::logged_out(StatusCode::UNAUTHORIZED).with(header::WWW_AUTHENTICATE, BASIC_CHALLENGE)
 }
 
 /// The `command` of an audit record.

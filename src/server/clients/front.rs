@@ -25,6 +25,7 @@ use crate::config::Settings;
 use crate::config::quorum::ClientAddress;
 use crate::limits::{CLOSED_APART_MS, WITHOUT_LOGIN_SWEEP_MS};
 use crate::metrics::Metrics;
+use crate::net::election::Inquiries;
 use crate::net::{BlueThrottle, Kill, LargeBudget, Registry, TaskWaker};
 use crate::os::clock;
 use crate::replica::{Conn, Phase, Shared, Wake, is_proven, note_refusal};
@@ -36,6 +37,7 @@ use crate::server::runtime::executor::Submit;
 use crate::server::runtime::snapshot_service::SnapshotService;
 use crate::server::runtime::{CoreMessage, Queue};
 use crate::server::telemetry::audit::{Audit, Hold};
+use crate::server::telemetry::ended_sessions::EndedSessions;
 use crate::server::telemetry::status::Facts;
 use crate::tls::ServerTls;
 
@@ -94,6 +96,9 @@ pub struct Front {
     pub tls: SecureClients,
     /// Signs of life for the service manager.
     pub watchdog: Watchdog,
+    /// Questions between the consoles of the members.
+    pub inquiries: Arc<Inquiries>,
+    pub ended_sessions: Arc<EndedSessions>,
 }
 
 /// Tells the last second of a certificate's validity, Unix time, if there is one.
@@ -147,6 +152,8 @@ impl Front {
             secure: registry(),
             tls,
             watchdog: Watchdog::default(),
+            inquiries: Arc::default(),
+            ended_sessions: Arc::default(),
         }
     }
 

@@ -216,6 +216,7 @@ fn connect(
     });
     let election =
         ElectionNetwork::start(ElectionConfig::of(settings, me), Arc::clone(auth), told).map_err(bound)?;
+    election.take_inquiries(&starting.front.inquiries);
     let store = MemberStore {
         medium: RealDisk::new(),
         dirs: starting.dirs.clone(),

@@ -330,7 +330,13 @@ impl Starting {
 
     /// What the node tells, as metrics, audit and log.
     pub(in crate::server) fn observer(&self) -> Arc<Observer> {
-        Arc::new(Observer::new(Arc::clone(&self.front.metrics), self.audit.clone(), &self.settings))
+        let ended_sessions = Arc::clone(&self.front.ended_sessions);
+        Arc::new(Observer::new(
+            Arc::clone(&self.front.metrics),
+            self.audit.clone(),
+            ended_sessions,
+            &self.settings,
+        ))
     }
 }
 

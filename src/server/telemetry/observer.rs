@@ -12,6 +12,7 @@ use std::time::Duration;
 use tracing::{debug, error, info, warn};
 
 use super::audit::Audit;
+use super::ended_sessions::{EndedSessions, identity_of};
 use super::log_limit::LogLimit;
 use super::request_metrics::{RequestMetrics, aged};
 use crate::auth::sasl::{Mechanism, Refusal};
@@ -33,6 +34,7 @@ pub struct Observer {
     metrics: Arc<Metrics>,
     /// The audit log; `None` when it is off.
     audit: Option<Audit>,
+    ended_sessions: Arc<EndedSessions>,
     refusals: RefusalLog,
     /// A member that loses its role drops all its connections in one step.
     drop_lines: LogLimit,
@@ -45,11 +47,26 @@ pub struct Observer {
 
 impl Observer {
     /// Counts in `metrics`, and hands decisions to `audit` if there is one.
-    pub fn new(metrics: Arc<Metrics>, audit: Option<Audit>, settings: &Settings) -> Observer {
+    pub fn new(
+        metrics: Arc<Metrics>,
+        audit: Option<Audit>,
+        ended_sessions: Arc<EndedSessions>,
+        settings: &Settings,
+    ) -> Observer {
         let measures = RequestMetrics::new(Arc::clone(&metrics), settings);
         let named = !settings.auth.ensemble_auth_names.is_empty();
         let (refusals, drop_lines, quota_lines, held_lines) = Default::default();
-        Observer { metrics, audit, refusals, drop_lines, quota_lines, held_lines, measures, named }
+        Observer {
+            metrics,
+            audit,
+            ended_sessions,
+            refusals,
+            drop_lines,
+            quota_lines,
+            held_lines,
+            measures,
+            named,
+        }
     }
 
     fn quota_exceeded(&self, excess: &QuotaExceeded) {
@@ -158,11 +175,14 @@ impl Observer {
                 self.metrics.connection_revalidate_count.inc();
                 info!(session = %id, "session refused: unknown, expired, or another password");
             }
-            SessionEvent::Closed => debug!(session = %id, "session closed"),
-            SessionEvent::Expired => {
-                self.metrics.stale_sessions_expired.inc();
-                info!(session = %id, "session expired: its client was silent for longer than its time-out");
-            }
+            SessionEvent::Closed => debug!(
+                session = %id,
+                client = conn.map(|conn| conn.peer.to_string()),
+                identity = conn.and_then(identity_of),
+                "session closed"
+            ),
+            // It is logged when it has ended.
+            SessionEvent::Expired => self.metrics.stale_sessions_expired.inc(),
         }
         if let Some(audit) = &self.audit {
             audit.session(id, what, conn);
@@ -222,6 +242,10 @@ impl Observe for Observer {
                 self.metrics.outstanding_changes_queued.add(changes as u64);
             }
             Event::Session { id, what, conn } => self.session(id, what, conn),
+            Event::Disconnected(conn) => self.ended_sessions.disconnected(conn),
+            Event::Identified { id, identities } => self.ended_sessions.identified(id, identities),
+            Event::Ending { id, cause, silent_since } => self.ended_sessions.ending(id, cause, silent_since),
+            Event::Ended(ref end) => self.ended_sessions.ended(end),
             Event::DigestMismatch { zxid, expected, found } => {
                 self.metrics.digest_mismatches_count.inc();
                 error!(%zxid, expected, found, "bug: the tree's digest differs from the transaction's");
@@ -230,6 +254,7 @@ impl Observe for Observer {
                 info!(%zxid, "ignoring a wrong digest: a ZooKeeper leader miscalculates it after a write to /");
             }
             Event::Dropped { conn, why } => {
+                self.ended_sessions.disconnected(conn);
                 if let Some(suppressed) = self.drop_lines.passes(clock::mono()) {
                     info!(session = %conn.session_id(), peer = %conn.peer, suppressed, "connection dropped: {why}");
                 }

@@ -114,6 +114,7 @@ const PAGES: &[(&str, Shows)] = &[
     ("/console/end-session?session={session}", Shows::Other),
     ("/console/script.js", Shows::Other),
     ("/console/sessions", Shows::Other),
+    ("/console/sessions?show=ended", Shows::Other),
     ("/console/style.css", Shows::Other),
     ("/console/tree?path=/", Shows::ClientText),
     ("/console/tree?path=/&find=FORGED", Shows::ClientText),

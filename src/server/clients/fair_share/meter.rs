@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use crate::config::fair_share::Limit;
-use crate::limits::{BURST_MS, LIMIT_NAMED_EVERY_MS, RESERVED_AHEAD_MS};
+use crate::limits::{BURST_MS, LIMIT_NAMED_EVERY_MS, RATE_WINDOW_MS, RESERVED_AHEAD_MS};
 use crate::types::{Instant, OnceEvery};
 
 /// What a request costs.
@@ -70,8 +70,28 @@ impl UsedUntil {
     }
 }
 
+/// What was charged in the current period of [`RATE_WINDOW_MS`] and in the one before.
+#[derive(Debug, Default)]
+struct Recent {
+    period: u64,
+    current: Cost,
+    previous: Cost,
+}
+
+impl Recent {
+    fn advance(&mut self, now: Instant) {
+        let period = now.millis() / RATE_WINDOW_MS;
+        if period > self.period {
+            let ended = std::mem::take(&mut self.current);
+            self.previous = if period == self.period + 1 { ended } else { Cost::default() };
+            self.period = period;
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 struct Used {
+    recent: Recent,
     reads: UsedUntil,
     writes: UsedUntil,
     bytes: UsedUntil,
@@ -109,10 +129,23 @@ impl Meter {
         latest.millis() <= now.millis().saturating_sub(BURST_MS)
     }
 
+    /// The use per second in the last complete period.
+    pub fn rates(&self, now: Instant) -> Cost {
+        let recent = &mut self.used.lock().recent;
+        recent.advance(now);
+        let rate = |total: u64| total.saturating_mul(1000).div_ceil(RATE_WINDOW_MS);
+        let Cost { reads, writes, bytes } = recent.previous;
+        Cost { reads: rate(reads), writes: rate(writes), bytes: rate(bytes) }
+    }
+
     /// It goes on, now or later.
     pub fn charge(&self, cost: &Cost, now: Instant) {
         let figures = &self.rule.limit.figures;
         let mut used = self.used.lock();
+        used.recent.advance(now);
+        used.recent.current.reads += cost.reads;
+        used.recent.current.writes += cost.writes;
+        used.recent.current.bytes += cost.bytes;
         used.reads.add(cost.reads, figures.reads, now);
         used.writes.add(cost.writes, figures.writes, now);
         used.bytes.add(cost.bytes, figures.bytes, now);
@@ -152,6 +185,14 @@ mod tests {
         assert_eq!(meter.wait(&write, at(60_000)), Duration::from_millis(20));
         assert_eq!(at_once(&meter, &write, at(60_100)), 5);
         assert_eq!(at_once(&meter, &write, at(90_000)), 51, "no more than a second is saved up");
+    }
+
+    #[test]
+    fn rates_are_those_of_the_last_complete_period() {
+        let meter = meter(Figures::default());
+        let period = |n| Instant::from_millis(n * RATE_WINDOW_MS);
+        meter.charge(&Cost { writes: 20 * RATE_WINDOW_MS / 1000, ..Cost::default() }, period(7));
+        assert_eq!([7, 8, 9].map(|n| meter.rates(period(n)).writes), [0, 20, 0]);
     }
 
     #[test]

@@ -91,6 +91,11 @@ impl Rules {
         meters
     }
 
+    /// The meters of all subjects.
+    pub fn meters(&self) -> Vec<Arc<Meter>> {
+        self.one.iter().flatten().chain(self.each.lock().meters.values()).cloned().collect()
+    }
+
     /// Is any of them about paths?
     pub fn has_paths(&self) -> bool {
         self.all.iter().any(|rule| matches!(rule.limit.subject, Subject::Path(_)))

@@ -1,0 +1,193 @@
+//! One question from a member to another, for the console.
+//!
+//! An inquiry has a connection of its own to the election port, because that port is open in every role, every member
+//! knows it, and it has the TLS and SASL of the ensemble. It never touches the connection that carries votes.
+//!
+//! ```text
+//! → MAGIC, id of the caller (8)
+//! ← MAGIC                           ZooKeeper and earlier releases close the connection instead
+//! ⇄ SASL, where it is configured
+//! → length (4), question
+//! ← length (4), answer
+//! ```
+//!
+//! # Invariants
+//!
+//! * Only a member of the configuration is answered, and only after the checks that an election connection must pass.
+//! * Questions and answers are bounded in size, time and number. Answers are computed on other threads than the port's.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Buf as _;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::config::own_addresses;
+use crate::auth::sasl::Refusal;
+use crate::config::quorum::{Ensemble, Member};
+use crate::limits::{INQUIRIES_AT_ONCE, INQUIRY_ANSWER_BYTES, INQUIRY_MS, INQUIRY_QUESTION_BYTES};
+use crate::net::peering::dial::{Unreachable, connect};
+use crate::net::peering::history::AddressHistory;
+use crate::net::peering::{Conn, PeerAuth, Who};
+use crate::types::ServerId;
+
+/// Read as the first field of an election connection, this is a negative number and no protocol version.
+pub(super) const MAGIC: &[u8; 8] = b"\xffoxkinq1";
+
+const LIMIT: Duration = Duration::from_millis(INQUIRY_MS);
+
+/// What the connection of an inquiry has proven.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Protection {
+    pub is_encrypted: bool,
+    /// The caller has presented a certificate that the port accepts.
+    pub has_certificate: bool,
+    /// The caller has authenticated by SASL.
+    pub has_login: bool,
+    pub is_loopback: bool,
+}
+
+/// Computes the answer to a question. It may block. `None` closes the connection without an answer.
+pub type Responder = dyn Fn(&[u8], Protection) -> Option<Vec<u8>> + Send + Sync;
+
+/// Why an inquiry has no answer.
+#[derive(Debug, thiserror::Error)]
+pub enum InquiryError {
+    #[error(transparent)]
+    Unreachable(#[from] Unreachable),
+    #[error("it does not take inquiries")]
+    Unsupported,
+    #[error("{}: {}", .0.reason.cause(), .0.detail)]
+    Refused(Refusal),
+    #[error("the caller is no member of the configuration")]
+    NoMember,
+    #[error("too many inquiries are in progress")]
+    Busy,
+    #[error("it has not answered within {INQUIRY_MS} ms")]
+    Late,
+    #[error("this member has not opened its election port yet")]
+    Starting,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// Both ends of this member's inquiries. It exists before the election port does, and is completed during the start.
+pub struct Inquiries {
+    identity: OnceLock<(ServerId, Arc<PeerAuth>)>,
+    responder: OnceLock<(Handle, Arc<Responder>)>,
+    answering: Arc<Semaphore>,
+}
+
+impl Default for Inquiries {
+    fn default() -> Inquiries {
+        Inquiries {
+            identity: OnceLock::new(),
+            responder: OnceLock::new(),
+            answering: Arc::new(Semaphore::new(INQUIRIES_AT_ONCE)),
+        }
+    }
+}
+
+impl Inquiries {
+    /// Sets what answers. It will run on the blocking threads of the calling runtime.
+    pub fn answer_with(&self, responder: Arc<Responder>) {
+        self.responder.get_or_init(|| (Handle::current(), responder));
+    }
+
+    pub(super) fn identify_as(&self, me: ServerId, auth: &Arc<PeerAuth>) {
+        self.identity.get_or_init(|| (me, Arc::clone(auth)));
+    }
+
+    /// Sends `question` to a member and returns its answer.
+    ///
+    /// # Errors
+    ///
+    /// There is no complete answer within [`INQUIRY_MS`].
+    pub async fn ask(&self, member: &Member, question: &[u8]) -> Result<Vec<u8>, InquiryError> {
+        let (me, auth) = self.identity.get().ok_or(InquiryError::Starting)?;
+        let exchange = async {
+            let dialled = connect(&own_addresses(member), LIMIT, &[], &AddressHistory::default()).await?;
+            let encrypted = auth.encrypt_dialled(dialled.stream, &dialled.host).await;
+            let mut conn = encrypted.map_err(InquiryError::Refused)?;
+            conn.write(&[*MAGIC, me.0.to_be_bytes()].concat()).await?;
+            if conn.fill(MAGIC.len()).await.is_err() || !conn.inbox.starts_with(MAGIC) {
+                return Err(InquiryError::Unsupported);
+            }
+            conn.inbox.advance(MAGIC.len());
+            auth.log_in(&mut conn, &dialled.host).await.map_err(InquiryError::Refused)?;
+            write_frame(&mut conn, question).await?;
+            Ok(read_frame(&mut conn, INQUIRY_ANSWER_BYTES).await?)
+        };
+        timeout(LIMIT, exchange).await.unwrap_or(Err(InquiryError::Late))
+    }
+
+    /// Serves a connection whose inbox begins with [`MAGIC`].
+    pub(super) async fn serve(
+        &self,
+        mut conn: Conn,
+        from: SocketAddr,
+        ensembles: &[Arc<Ensemble>],
+    ) -> Result<(), InquiryError> {
+        let exchange = async {
+            let protection = self.admit(&mut conn, from, ensembles).await?;
+            let question = read_frame(&mut conn, INQUIRY_QUESTION_BYTES).await?;
+            let (runtime, responder) = self.responder.get().cloned().ok_or(InquiryError::Starting)?;
+            let permit = Arc::clone(&self.answering).acquire_owned().await.map_err(|_| InquiryError::Busy)?;
+            let answer = runtime.spawn_blocking(move || {
+                let _permit = permit;
+                responder(&question, protection)
+            });
+            let answer = answer.await.map_err(io::Error::from)?;
+            let answer = answer.ok_or_else(|| invalid("a question that this release does not know"))?;
+            Ok(write_frame(&mut conn, &answer).await?)
+        };
+        timeout(LIMIT, exchange).await.unwrap_or(Err(InquiryError::Late))
+    }
+
+    async fn admit(
+        &self,
+        conn: &mut Conn,
+        from: SocketAddr,
+        ensembles: &[Arc<Ensemble>],
+    ) -> Result<Protection, InquiryError> {
+        let (_, auth) = self.identity.get().ok_or(InquiryError::Starting)?;
+        conn.fill(MAGIC.len() + size_of::<i64>()).await?;
+        conn.inbox.advance(MAGIC.len());
+        let caller = ServerId(conn.inbox.get_i64());
+        conn.write(MAGIC).await?;
+        let who = auth.admit(conn).await.map_err(InquiryError::Refused)?;
+        auth.speaks_for(&who, caller, ensembles).map_err(InquiryError::Refused)?;
+        if !ensembles.iter().any(|ensemble| ensemble.members.contains_key(&caller.0.cast_unsigned())) {
+            return Err(InquiryError::NoMember);
+        }
+        Ok(Protection {
+            is_encrypted: conn.stream.is_encrypted(),
+            has_certificate: conn.stream.has_peer_certificate(),
+            has_login: matches!(who, Who::Proven(_)),
+            is_loopback: from.ip().is_loopback(),
+        })
+    }
+}
+
+fn invalid(what: &'static str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what)
+}
+
+async fn write_frame(conn: &mut Conn, body: &[u8]) -> io::Result<()> {
+    let length = u32::try_from(body.len()).map_err(|_| invalid("a message that is too long"))?;
+    conn.write(&[&length.to_be_bytes(), body].concat()).await
+}
+
+async fn read_frame(conn: &mut Conn, limit: usize) -> io::Result<Vec<u8>> {
+    conn.fill(size_of::<u32>()).await?;
+    let length = conn.inbox.get_u32() as usize;
+    if length > limit {
+        return Err(invalid("a message that is too long"));
+    }
+    conn.fill(length).await?;
+    Ok(conn.inbox.split_to(length).to_vec())
+}

@@ -1,0 +1,124 @@
+//! Reads one znode and a page of its children for the tree browser.
+//!
+//! # Invariants
+//!
+//! * Nothing is shown that a client with the same identities could not read.
+//! * The tree is locked for [`SEARCH_STEP`] children at a time, and no more than a page of names is held.
+
+use std::collections::BTreeSet;
+
+use crate::admin::console::tree::{Child, ChildPage, ChildSummary, Znode};
+use crate::auth::rules::{Rule, SEES_HASHES, rule};
+use crate::auth::{Caller, any_of, masked};
+use crate::limits::{CONSOLE_DATA, CONSOLE_LIST_BYTES, CONSOLE_PAGE_ROWS, SEARCH_STEP};
+use crate::proto::OpCode;
+use crate::replica::Shared;
+use crate::types::Acl;
+
+fn may(caller: Caller<'_>, acl: &[Acl], op: OpCode) -> bool {
+    matches!(rule(op), Rule::Node(bits) if any_of(acl, bits, caller))
+}
+
+/// The znode, with the children whose names come after `after`.
+pub fn znode(shared: &Shared, caller: Caller<'_>, path: &str, after: &str) -> Znode {
+    let store = shared.store();
+    let Some(node) = store.tree.get(path) else { return Znode::Missing };
+    let acl = node.acl();
+    let visible_acl = may(caller, acl, OpCode::GetAcl)
+        .then(|| if any_of(acl, SEES_HASHES, caller) { acl.to_vec() } else { masked(acl) });
+    if !may(caller, acl, OpCode::GetData) || !may(caller, acl, OpCode::GetChildren2) {
+        return Znode::Forbidden { acl: visible_acl };
+    }
+    let data = node.data().map(|data| data.get(..CONSOLE_DATA).unwrap_or(data).to_vec());
+    let stat = node.stat();
+    let owner = node.owner();
+    let count = node.child_count();
+    drop(store);
+
+    // The tree keeps children unsorted, so every page examines all of them.
+    let mut names = FirstNames::new(after, path.len());
+    for at in (0..count).step_by(SEARCH_STEP) {
+        let store = shared.store();
+        // It may have been replaced by a znode with another ACL.
+        let Some(node) = store.tree.get(path).filter(|node| node.stat().czxid == stat.czxid) else { break };
+        node.children_from(at).take(SEARCH_STEP).for_each(|child| names.offer(child.name()));
+    }
+    let children = ChildPage {
+        skipped: names.skipped,
+        has_more: names.next_page.is_some(),
+        children: names.page.into_iter().filter_map(|name| child(shared, caller, path, name)).collect(),
+    };
+    Znode::Shown { stat, owner, data, acl: visible_acl.unwrap_or_default(), children }
+}
+
+fn child(shared: &Shared, caller: Caller<'_>, parent: &str, name: String) -> Option<Child> {
+    let store = shared.store();
+    let node = store.tree.get(&format!("{}/{name}", parent.trim_end_matches('/')))?;
+    let summary = may(caller, node.acl(), OpCode::GetData).then(|| ChildSummary {
+        bytes: node.data_len() as u64,
+        children: node.child_count() as u64,
+        owner: node.owner(),
+    });
+    Some(Child { name, summary })
+}
+
+/// Selects the smallest names after a given one from names that come in any order.
+struct FirstNames<'a> {
+    after: &'a str,
+    /// The link of every child repeats the path of the parent.
+    parent_bytes: usize,
+    skipped: u64,
+    page: BTreeSet<String>,
+    page_bytes: usize,
+    /// The smallest name that does not fit on the page.
+    next_page: Option<String>,
+}
+
+impl<'a> FirstNames<'a> {
+    fn new(after: &'a str, parent_bytes: usize) -> FirstNames<'a> {
+        FirstNames { after, parent_bytes, skipped: 0, page: BTreeSet::new(), page_bytes: 0, next_page: None }
+    }
+
+    fn offer(&mut self, name: &str) {
+        if name <= self.after {
+            self.skipped += 1;
+            return;
+        }
+        if self.next_page.as_deref().is_some_and(|next| name >= next) || !self.page.insert(name.to_owned()) {
+            return;
+        }
+        self.page_bytes += self.parent_bytes + name.len();
+        while self.page.len() > CONSOLE_PAGE_ROWS
+            || (self.page.len() > 1 && self.page_bytes > CONSOLE_LIST_BYTES)
+        {
+            self.next_page = self.page.pop_last();
+            self.page_bytes -= self.parent_bytes + self.next_page.as_ref().map_or(0, String::len);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_have_every_name_once_and_in_order() {
+        for parent_bytes in [1, CONSOLE_LIST_BYTES / 7] {
+            let names: Vec<String> = (0..333).map(|n| format!("{:03}", n * 100 % 333)).collect();
+            let mut seen: Vec<String> = Vec::new();
+            while seen.len() < names.len() {
+                let mut first = FirstNames::new(seen.last().map_or("", String::as_str), parent_bytes);
+                names.iter().for_each(|name| first.offer(name));
+                assert!(
+                    (1..=CONSOLE_PAGE_ROWS).contains(&first.page.len())
+                        && first.page_bytes <= CONSOLE_LIST_BYTES
+                );
+                assert_eq!(first.skipped, seen.len() as u64);
+                assert_eq!(first.next_page.is_some(), seen.len() + first.page.len() < names.len());
+                let page = first.page;
+                seen.extend(page);
+            }
+            assert!(seen.iter().cloned().eq((0..333).map(|n| format!("{n:03}"))));
+        }
+    }
+}

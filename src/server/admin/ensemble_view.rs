@@ -1,0 +1,189 @@
+//! Joins the reports of all members into one view of the ensemble.
+//!
+//! The view is a function of the reports alone, and not of the role of the member that collected them. A follower
+//! therefore shows the same problems as the leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::members::NoAnswer;
+use crate::admin::console::overview::{Health, Lag, MemberLine, Site};
+use crate::admin::console::report::{MemberReport, Problem};
+use crate::config::quorum::{Ensemble, MemberKind};
+use crate::types::{ServerId, Zxid};
+use crate::zab::quorum::{Quorum, server_id};
+
+pub type Reports = BTreeMap<u64, Result<MemberReport, NoAnswer>>;
+
+/// The two sites as zoo.cfg names them. Both are empty without `secondSite.servers`.
+#[derive(Debug, Default)]
+pub struct SiteMap {
+    pub first: BTreeSet<u64>,
+    pub second: BTreeSet<u64>,
+}
+
+impl SiteMap {
+    pub fn new(configured: &Ensemble, second: &BTreeSet<u64>) -> SiteMap {
+        let voters = configured.members.iter().filter(|(_, member)| member.role == MemberKind::Participant);
+        let first = voters.map(|(id, _)| *id).filter(|_| !second.is_empty()).collect();
+        SiteMap { first, second: second.clone() }
+    }
+
+    fn site_of(&self, id: u64) -> Site {
+        if self.second.is_empty() {
+            Site::Only
+        } else if self.second.contains(&id) {
+            Site::Second
+        } else if self.first.contains(&id) {
+            Site::First
+        } else {
+            Site::Neither
+        }
+    }
+}
+
+/// The report of the leader. A deposed leader may not know it yet, so the one that is furthest ahead counts.
+fn leader(reports: &Reports) -> Option<&MemberReport> {
+    reports
+        .values()
+        .flatten()
+        .filter(|report| report.serves && report.role == "leader")
+        .max_by_key(|report| report.zxid)
+}
+
+pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &Reports) -> Vec<MemberLine> {
+    let leader = leader(reports);
+    let lists_learners = leader.is_some_and(|leader| !leader.learners.is_empty());
+    let lines = ensemble.members.iter().map(|(&id, member)| {
+        let answer = reports.get(&id);
+        let report = answer.and_then(|answer| answer.as_ref().ok());
+        let acked = leader.and_then(|leader| leader.learners.iter().find(|(learner, _)| *learner == id));
+        let votes = member.role == MemberKind::Participant;
+        let health = match answer {
+            Some(Ok(report)) if report.serves => Health::Serving,
+            Some(Ok(_)) => Health::NotServing,
+            _ if acked.is_some() => Health::InSync,
+            // A voter is always a learner of the leader itself. An observer may learn from another member.
+            Some(Err(NoAnswer::Unsupported)) if votes && lists_learners => Health::NotServing,
+            Some(Err(NoAnswer::Unsupported)) => Health::Unknown,
+            _ => Health::NoAnswer,
+        };
+        let position =
+            acked.map(|(_, zxid)| *zxid).max(report.filter(|report| report.serves).map(|report| report.zxid));
+        let hosts: Vec<String> =
+            member.addresses.iter().map(|a| format!("{}:{}", a.host, a.quorum_port)).collect();
+        MemberLine {
+            id,
+            address: hosts.join(" | "),
+            site: sites.site_of(id),
+            votes,
+            health,
+            lag: leader.zip(position).map(|(leader, position)| lag(leader.zxid, position)),
+            report: report.cloned(),
+            failure: answer.and_then(|answer| answer.as_ref().err()).map(NoAnswer::to_string),
+        }
+    });
+    lines.collect()
+}
+
+/// Members answer at different moments, so one may be ahead of what the leader has reported.
+fn lag(leader: i64, member: i64) -> Lag {
+    if member >= leader {
+        Lag::Transactions(0)
+    } else if member >> 32 == leader >> 32 {
+        Lag::Transactions(leader.abs_diff(member))
+    } else {
+        Lag::At(Zxid(member))
+    }
+}
+
+/// The problems of the ensemble, followed by those that the members report about themselves.
+pub fn ensemble_problems(ensemble: &Ensemble, members: &[MemberLine]) -> Vec<Problem> {
+    let mut all = Vec::from_iter(quorum_problem(ensemble, members));
+    let mut shared: Vec<(Problem, Vec<String>)> = Vec::new();
+    for member in members {
+        let state = match member.health {
+            Health::NoAnswer => Some(Problem::new(
+                "not running, or not reachable",
+                "start it, or check its log and the network",
+            )),
+            Health::NotServing => Some(Problem::new("not serving", "see its log")),
+            Health::Serving | Health::InSync | Health::Unknown => None,
+        };
+        for problem in state.iter().chain(member.report.iter().flat_map(|report| &report.problems)) {
+            match shared.iter_mut().find(|(known, _)| known == problem) {
+                Some((_, ids)) => ids.push(member.id.to_string()),
+                None => shared.push((problem.clone(), vec![member.id.to_string()])),
+            }
+        }
+    }
+    all.extend(shared.into_iter().map(|(problem, ids)| {
+        let noun = if ids.len() == 1 { "member" } else { "members" };
+        Problem { what: format!("{noun} {}: {}", ids.join(", "), problem.what), ..problem }
+    }));
+    all
+}
+
+fn quorum_problem(ensemble: &Ensemble, members: &[MemberLine]) -> Option<Problem> {
+    let quorum = Quorum::new(ensemble);
+    let is_away = |member: &&MemberLine| matches!(member.health, Health::NoAnswer | Health::NotServing);
+    let voters = || members.iter().filter(|member| member.votes);
+    let present: BTreeSet<ServerId> =
+        voters().filter(|member| !is_away(member)).map(|member| server_id(member.id)).collect();
+    if !quorum.holds(&present) {
+        let what = "no quorum of serving members can be reached from here";
+        return Some(Problem::new(what, "start the missing members, or check the network between them"));
+    }
+    let is_needed =
+        |id: &ServerId| !quorum.holds(&present.iter().copied().filter(|other| other != id).collect());
+    (voters().any(|member| is_away(&member)) && present.iter().any(is_needed)).then(|| {
+        Problem::new(
+            "one more failure takes the quorum",
+            "do not stop another voter until the missing ones are back",
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::quorum::parse_member;
+
+    fn voters(count: u64) -> Ensemble {
+        let members = (1..=count).map(|id| (id, parse_member("zk:2888:3888").expect("a server line")));
+        Ensemble { members: members.collect(), ..Ensemble::default() }
+    }
+
+    fn serving(role: &str, zxid: i64) -> MemberReport {
+        let problems = vec![Problem::new("the disk is full", "make room")];
+        MemberReport { role: role.to_owned(), serves: true, zxid, problems, ..MemberReport::default() }
+    }
+
+    fn problems(count: u64, reports: &Reports) -> Vec<String> {
+        let members = member_lines(&voters(count), &SiteMap::default(), reports);
+        ensemble_problems(&voters(count), &members).into_iter().map(|problem| problem.what).collect()
+    }
+
+    #[test]
+    fn the_margin_of_the_quorum_and_shared_problems_are_named_once() {
+        let mut reports = Reports::from([(1, Ok(serving("leader", 9))), (2, Ok(serving("follower", 9)))]);
+        let expected = [
+            "one more failure takes the quorum",
+            "members 1, 2: the disk is full",
+            "member 3: not running, or not reachable",
+        ];
+        assert_eq!(problems(3, &reports), expected);
+        assert!(problems(5, &reports)[0].starts_with("no quorum"));
+        reports.extend([3, 4].map(|id| (id, Ok(serving("follower", 9)))));
+        assert!(problems(5, &reports).iter().all(|what| !what.contains("quorum")));
+    }
+
+    #[test]
+    fn a_member_that_only_the_leader_reaches_is_not_dead() {
+        let leader = MemberReport { learners: vec![(2, 4)], ..serving("leader", 9) };
+        let silent = Err(NoAnswer::Failed("silent".to_owned()));
+        let reports = Reports::from([(1, Ok(leader)), (2, silent), (3, Err(NoAnswer::Unsupported))]);
+        let members = member_lines(&voters(3), &SiteMap::default(), &reports);
+        assert_eq!((members[1].health, members[1].lag), (Health::InSync, Some(Lag::Transactions(5))));
+        assert_eq!(members[2].health, Health::NotServing);
+    }
+}

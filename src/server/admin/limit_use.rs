@@ -1,0 +1,76 @@
+//! The value and the current use of every `limit.<name>.*`.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::admin::console::usage::{LimitFigure, LimitLine, Unit};
+use crate::auth::Providers;
+use crate::config::fair_share::Subject;
+use crate::os::clock;
+use crate::replica::Shared;
+use crate::server::clients::fair_share::meter::{Cost, Rule};
+use crate::server::clients::fair_share::rules::Rules;
+use crate::types::Usage;
+
+/// The highest use among the subjects of one limit.
+#[derive(Debug, Clone, Copy, Default)]
+struct Peak {
+    rates: Cost,
+    connections: u64,
+    watches: u64,
+}
+
+pub fn limit_lines(rules: &Rules, shared: &Shared, providers: &Providers) -> Vec<LimitLine> {
+    let mut peaks = vec![Peak::default(); rules.all.len()];
+    let index = |rule: &Arc<Rule>| rules.all.iter().position(|other| Arc::ptr_eq(other, rule));
+    let now = clock::mono();
+    for meter in rules.meters() {
+        let Some(peak) = index(&meter.rule).and_then(|at| peaks.get_mut(at)) else { continue };
+        let rates = meter.rates(now);
+        peak.rates.reads = peak.rates.reads.max(rates.reads);
+        peak.rates.writes = peak.rates.writes.max(rates.writes);
+        peak.rates.bytes = peak.rates.bytes.max(rates.bytes);
+        peak.connections = peak.connections.max(meter.connections.load(Relaxed));
+    }
+    if rules.all.iter().any(|rule| rule.limit.figures.watches.is_some()) {
+        for conn in shared.connections() {
+            let watches = shared.with_watches(|watches| watches.count_of(conn.id)) as u64;
+            if watches == 0 {
+                continue;
+            }
+            for meter in rules.of_client(&conn.identities(), providers) {
+                let Some(peak) = index(&meter.rule).and_then(|at| peaks.get_mut(at)) else { continue };
+                peak.watches = peak.watches.max(watches);
+            }
+        }
+    }
+    rules.all.iter().zip(peaks).map(|(rule, peak)| line(rule, peak, shared)).collect()
+}
+
+fn line(rule: &Rule, peak: Peak, shared: &Shared) -> LimitLine {
+    let (subject, stored) = match &rule.limit.subject {
+        Subject::Who(who) => (who.to_string(), Usage::default()),
+        Subject::Each(scheme) => (format!("each {scheme} identity"), Usage::default()),
+        Subject::Path(path) => (path.clone(), shared.store().tree.usage(path).unwrap_or_default()),
+    };
+    let limits = rule.limit.figures;
+    let figures = [
+        ("reads", Unit::PerSecond, limits.reads, peak.rates.reads),
+        ("writes", Unit::PerSecond, limits.writes, peak.rates.writes),
+        ("bytes", Unit::BytesPerSecond, limits.bytes, peak.rates.bytes),
+        ("sessions", Unit::Count, limits.sessions, peak.connections),
+        ("watches", Unit::Count, limits.watches, peak.watches),
+        ("znodes", Unit::Count, limits.znodes, stored.znodes),
+        ("stored", Unit::Bytes, limits.stored, stored.bytes),
+    ];
+    let figures = figures
+        .into_iter()
+        .filter_map(|(key, unit, limit, used)| Some(LimitFigure { key, unit, limit: limit?, used }));
+    LimitLine {
+        name: rule.limit.name.clone(),
+        subject,
+        figures: figures.collect(),
+        delayed: rule.delayed.load(Relaxed),
+        refused: rule.refused.load(Relaxed),
+    }
+}

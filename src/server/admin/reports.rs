@@ -1,0 +1,183 @@
+//! What this member reports to a console, its own or another member's.
+//!
+//! # Invariants
+//!
+//! * Clients are named to another member only if this member's own console would show them to the same user over an
+//!   equally protected connection: see [`Disclosure`].
+//! * A report has at most one page of sessions, with names of bounded length.
+
+use std::sync::Arc;
+
+use super::identity::Authenticator;
+use super::problems::problems;
+use crate::admin::Source as _;
+use crate::admin::console::overview::without_date;
+use crate::admin::console::report::{
+    Answer, ConnectedSession, EndedSession, MemberReport, Position, Question, SessionList, SessionQuery,
+    SessionReport, Viewer, Withheld,
+};
+use crate::auth::Providers;
+use crate::config::Settings;
+use crate::limits::CONSOLE_PAGE_ROWS;
+use crate::net::election::Protection;
+use crate::os::clock;
+use crate::replica::{Conn, Phase};
+use crate::server::clients::front::Front;
+use crate::server::telemetry::ended_sessions::identity_of;
+use crate::server::telemetry::source::WordSource;
+use crate::types::version::FULL_VERSION;
+use crate::types::{Id, ServerRole};
+
+/// One row more than a page, which shows whether another page follows.
+pub const REPORTED_ROWS: usize = CONSOLE_PAGE_ROWS + 1;
+
+/// The protection of this member's console, applied to the inquiries of other members.
+#[derive(Debug, Clone, Copy, Default)]
+struct Disclosure {
+    /// The console needs no login and listens on loopback.
+    is_open: bool,
+    needs_https: bool,
+    needs_certificate: bool,
+    /// The ports between members accept only certificates for the members' hosts.
+    certificates_name_members: bool,
+}
+
+impl Disclosure {
+    fn check(self, link: Protection, viewer: &Viewer, has_role: bool) -> Result<(), Withheld> {
+        let is_member = link.has_login || (link.has_certificate && self.certificates_name_members);
+        // Every user of this machine can read an open console anyway.
+        if !(is_member || (self.is_open && link.is_loopback)) {
+            return Err(Withheld::Unauthenticated);
+        }
+        if self.needs_https && !(link.is_encrypted && viewer.uses_https) {
+            return Err(Withheld::Unencrypted);
+        }
+        if self.needs_certificate && !viewer.has_certificate {
+            return Err(Withheld::Unencrypted);
+        }
+        if self.is_open || has_role { Ok(()) } else { Err(Withheld::NoRole) }
+    }
+}
+
+/// Makes this server answer the inquiries of other members.
+pub fn answer_inquiries(front: &Arc<Front>, settings: &Settings, providers: &Providers, is_open: bool) {
+    let admin = &settings.admin;
+    let tls = &settings.tls.quorum;
+    let disclosure = Disclosure {
+        is_open,
+        needs_https: admin.force_https,
+        needs_certificate: admin.force_https && admin.need_client_auth,
+        certificates_name_members: tls.hostname_verification && tls.client_hostname_verification,
+    };
+    let roles = Authenticator::new(&admin.auth, providers, None, None);
+    let weak = Arc::downgrade(front);
+    front.inquiries.answer_with(Arc::new(move |question: &[u8], link| {
+        let front = weak.upgrade()?;
+        let answer = match serde_json::from_slice(question).ok()? {
+            Question::Status => Answer::Status(status(&front)),
+            Question::Sessions { viewer, query } => {
+                let ids: Vec<Id> =
+                    viewer.ids.iter().map(|(scheme, id)| Id::new(scheme.as_str(), id.as_str())).collect();
+                match disclosure.check(link, &viewer, roles.role(ids.iter()).is_some()) {
+                    Ok(()) => Answer::Sessions(sessions(&front, &query)),
+                    Err(why) => Answer::Withheld(why),
+                }
+            }
+        };
+        serde_json::to_vec(&answer).ok()
+    }));
+}
+
+pub fn status(front: &Front) -> MemberReport {
+    let source = WordSource::of_port(front, false);
+    let server = source.server();
+    let ensemble = front.ensemble_status();
+    let role = ensemble.map_or(ServerRole::Looking, |ensemble| ensemble.role().role);
+    let learners = ensemble.map(|ensemble| ensemble.learners()).unwrap_or_default();
+    MemberReport {
+        role: role.as_str().to_owned(),
+        serves: source.serving() && server.mode != ServerRole::ReadOnly,
+        zxid: server.zxid.0,
+        connections: front.connections() as u64,
+        mean_latency_ms: server.avg_latency,
+        version: without_date(FULL_VERSION).to_owned(),
+        learners: learners
+            .iter()
+            .map(|learner| (learner.server.0.cast_unsigned(), learner.acked.0))
+            .collect(),
+        problems: problems(front, clock::wall_ms() / 1000),
+    }
+}
+
+pub fn sessions(front: &Front, query: &SessionQuery) -> SessionReport {
+    if query.list == SessionList::Live {
+        return SessionReport { connected: connected(front, query), ended: Vec::new() };
+    }
+    let ids = query.ids.get(..REPORTED_ROWS).unwrap_or(&query.ids);
+    let is_wanted = |session: &EndedSession| {
+        if !ids.is_empty() {
+            return ids.contains(&session.id);
+        }
+        let texts = [&session.client, &session.identity, &session.ephemeral].map(Option::as_deref);
+        query.is_on_or_after_page(session.position()) && query.matches(session.id, &texts)
+    };
+    let ended = front.ended_sessions.page(query.list == SessionList::Closed, REPORTED_ROWS, is_wanted);
+    SessionReport { connected: Vec::new(), ended }
+}
+
+fn connected(front: &Front, query: &SessionQuery) -> Vec<ConnectedSession> {
+    let Some(shared) = front.shared() else { return Vec::new() };
+    let position = |conn: &Conn| Position::new(0, conn.session_id().0);
+    let mut conns = shared.connections();
+    conns.retain(|conn| conn.phase() == Phase::Established && query.is_on_or_after_page(position(conn)));
+    conns.sort_by_cached_key(|conn| position(conn));
+    let now_ms = clock::mono().millis();
+    let rows = conns.iter().filter_map(|conn| {
+        let session = conn.session()?;
+        let client = conn.peer.to_string();
+        let identity = identity_of(conn);
+        query.matches(session.id.0, &[Some(&client), identity.as_deref()]).then(|| ConnectedSession {
+            id: session.id.0,
+            client,
+            identity,
+            timeout_ms: session.timeout_ms(),
+            silent_ms: now_ms.saturating_sub(session.heard_ms()),
+            watches: shared.with_watches(|watches| watches.count_of(conn.id)) as u64,
+        })
+    });
+    rows.take(REPORTED_ROWS).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_are_named_only_where_the_own_console_would_name_them() {
+        let closed = Disclosure { certificates_name_members: true, ..Disclosure::default() };
+        let open = Disclosure { is_open: true, ..closed };
+        let https = Disclosure { needs_https: true, ..closed };
+        let plain = Protection::default();
+        let loopback = Protection { is_loopback: true, ..plain };
+        let sasl = Protection { has_login: true, ..plain };
+        let tls = Protection { is_encrypted: true, has_certificate: true, ..plain };
+        let viewer = Viewer { uses_https: true, ..Viewer::default() };
+        for (console, link, has_role, expected) in [
+            (open, loopback, false, Ok(())),
+            (open, tls, false, Ok(())),
+            (open, plain, true, Err(Withheld::Unauthenticated)),
+            (closed, loopback, true, Err(Withheld::Unauthenticated)),
+            (closed, sasl, true, Ok(())),
+            (closed, tls, true, Ok(())),
+            (closed, tls, false, Err(Withheld::NoRole)),
+            (closed, Protection { has_certificate: false, ..tls }, true, Err(Withheld::Unauthenticated)),
+            (Disclosure::default(), tls, true, Err(Withheld::Unauthenticated)),
+            (https, sasl, true, Err(Withheld::Unencrypted)),
+            (https, tls, true, Ok(())),
+            (Disclosure { needs_certificate: true, ..https }, tls, true, Err(Withheld::Unencrypted)),
+        ] {
+            assert_eq!(console.check(link, &viewer, has_role), expected, "{console:?} {link:?} {has_role}");
+        }
+        assert_eq!(https.check(tls, &Viewer::default(), true), Err(Withheld::Unencrypted));
+    }
+}

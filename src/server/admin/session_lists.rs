@@ -1,0 +1,87 @@
+//! Joins what all members know about one page of sessions.
+//!
+//! Every member returns its first rows after the previous page, in the same order. The first rows of their union are
+//! therefore the page, and no member sends more than a page however many sessions it has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::reports::REPORTED_ROWS;
+use crate::admin::console::report::{Position, SessionQuery, SessionReport};
+use crate::admin::console::sessions::{EndedLine, LiveLine};
+use crate::limits::CONSOLE_PAGE_ROWS;
+use crate::os::clock;
+use crate::replica::Shared;
+use crate::types::SessionId;
+
+/// Reports with the id of their member, which a standalone server lacks.
+pub type Reports = Vec<(Option<u64>, SessionReport)>;
+
+/// The rows of a page, and the position of the last one if more follow.
+fn first_page<T>(rows: BTreeMap<Position, T>) -> (Vec<T>, Option<Position>) {
+    let last = rows.keys().nth(CONSOLE_PAGE_ROWS - 1).copied().filter(|_| rows.len() > CONSOLE_PAGE_ROWS);
+    (rows.into_values().take(CONSOLE_PAGE_ROWS).collect(), last)
+}
+
+pub fn live(shared: &Shared, query: &SessionQuery, reports: Reports) -> (Vec<LiveLine>, Option<Position>) {
+    // The replicated table also has the sessions whose clients are not connected anywhere.
+    let mut ids: Vec<i64> = shared.store().sessions.keys().copied().collect();
+    ids.retain(|id| query.is_on_or_after_page(Position::new(0, *id)) && query.matches(*id, &[]));
+    ids.sort_unstable_by_key(|id| id.cast_unsigned());
+    let line = |id| LiveLine { id: SessionId(id), ..LiveLine::default() };
+    let mut rows: BTreeMap<_, _> =
+        ids.into_iter().take(REPORTED_ROWS).map(|id| (Position::new(0, id), line(id))).collect();
+    for (member, report) in reports {
+        for connection in report.connected {
+            let row = rows.entry(Position::new(0, connection.id)).or_insert_with(|| line(connection.id));
+            // A client that has just moved is still connected to two members.
+            if row.connection.as_ref().is_none_or(|other| connection.silent_ms < other.silent_ms) {
+                row.member = member;
+                row.connection = Some(connection);
+            }
+        }
+    }
+    let (mut lines, next) = first_page(rows);
+    lines.iter_mut().for_each(|line| complete(shared, line));
+    (lines, next)
+}
+
+fn complete(shared: &Shared, line: &mut LiveLine) {
+    let tracked = shared.with_sessions(|tracker| tracker.get(line.id));
+    let timing = match &line.connection {
+        Some(connection) => Some((connection.timeout_ms, connection.silent_ms)),
+        None => {
+            tracked.map(|status| (status.timeout_ms, clock::mono().since(status.heard).as_millis() as u64))
+        }
+    };
+    let store = shared.store();
+    let replicated_timeout = store.sessions.get(&line.id.0).map(|ms| i64::from(*ms));
+    line.timeout_ms = timing.map(|(timeout_ms, _)| i64::from(timeout_ms)).or(replicated_timeout);
+    line.left_ms =
+        timing.map(|(timeout_ms, silent_ms)| i64::from(timeout_ms).saturating_sub_unsigned(silent_ms));
+    line.ephemerals = store.tree.ephemerals_of(line.id.0) as u64;
+}
+
+/// The ids of the ended sessions in `reports` that belong on the page.
+pub fn ended_ids(reports: &Reports) -> Vec<i64> {
+    let sessions = reports.iter().flat_map(|(_, report)| &report.ended);
+    let sorted: BTreeSet<(Position, i64)> =
+        sessions.map(|session| (session.position(), session.id)).collect();
+    sorted.into_iter().take(REPORTED_ROWS).map(|(_, id)| id).collect()
+}
+
+pub fn ended(reports: Reports) -> (Vec<EndedLine>, Option<Position>) {
+    let mut rows: BTreeMap<Position, EndedLine> = BTreeMap::new();
+    for (member, report) in reports {
+        for session in report.ended {
+            if let Some(row) = rows.get_mut(&session.position()) {
+                if row.session.merge(session) {
+                    row.member = member;
+                }
+            } else {
+                let member = member.filter(|_| session.heard_ms.is_some());
+                rows.insert(session.position(), EndedLine { member, session });
+            }
+        }
+    }
+    first_page(rows)
+}

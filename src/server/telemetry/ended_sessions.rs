@@ -1,0 +1,227 @@
+//! The record of sessions that have ended: who held each, why it ended, and when it was last heard.
+//!
+//! A session usually expires long after its connection has closed, so what is known about its client is kept until the
+//! closing transaction is applied. Each member keeps only what it has seen itself; the console joins the records of all.
+//!
+//! # Invariants
+//!
+//! * Every table is bounded in the number and the size of its entries. Nothing here is persistent.
+//! * Sessions that their clients closed are kept apart, so that short-lived clients do not displace the expired ones.
+
+use std::collections::{HashMap, VecDeque};
+
+use parking_lot::Mutex;
+use tracing::{debug, info};
+
+use crate::admin::console::report::{EndedSession, Heard, clip};
+use crate::limits::{CLOSED_SESSIONS_KEPT, ENDED_SESSIONS_KEPT, SESSION_CLIENTS_KEPT};
+use crate::os::clock;
+use crate::replica::{Conn, SessionEnded};
+use crate::server::runtime::dispose::dispose;
+use crate::types::java::java_iso8601;
+use crate::types::{Id, Instant, SessionEnd, SessionId};
+
+/// What is known about a session that has not ended yet.
+#[derive(Debug, Default)]
+struct Notes {
+    client: Option<String>,
+    identity: Option<String>,
+    /// When its own connection last heard the client.
+    heard: Option<Instant>,
+    /// When its timeout began to count, if it has expired.
+    reported: Option<Instant>,
+    cause: Option<SessionEnd>,
+}
+
+impl Notes {
+    fn describe(&mut self, conn: &Conn) {
+        self.client = Some(conn.peer.to_string());
+        self.identity = identity_of(conn).or(self.identity.take());
+        self.heard = conn.session().map(|session| Instant::from_millis(session.heard_ms()));
+    }
+}
+
+#[derive(Debug, Default)]
+struct Tables {
+    /// Notes in two generations. A member that synchronizes by snapshot never sees the end of some sessions, so the
+    /// older generation is dropped whenever the newer one is full.
+    newer: HashMap<SessionId, Notes>,
+    older: HashMap<SessionId, Notes>,
+    closed: VecDeque<EndedSession>,
+    ended: VecDeque<EndedSession>,
+}
+
+impl Tables {
+    fn notes(&mut self, id: SessionId) -> &mut Notes {
+        if self.newer.len() >= SESSION_CLIENTS_KEPT {
+            let full = std::mem::take(&mut self.newer);
+            dispose(std::mem::replace(&mut self.older, full));
+        }
+        self.newer.entry(id).or_insert_with(|| self.older.remove(&id).unwrap_or_default())
+    }
+
+    fn keep(&mut self, session: EndedSession) {
+        let (list, limit) = match session.cause {
+            SessionEnd::ByClient => (&mut self.closed, CLOSED_SESSIONS_KEPT),
+            _ => (&mut self.ended, ENDED_SESSIONS_KEPT),
+        };
+        if list.len() == limit {
+            list.pop_front();
+        }
+        list.push_back(session);
+    }
+}
+
+/// The record of one member.
+#[derive(Debug, Default)]
+pub struct EndedSessions(Mutex<Tables>);
+
+impl EndedSessions {
+    /// A connection is gone, and its session lives on.
+    pub fn disconnected(&self, conn: &Conn) {
+        if let Some(session) = conn.session() {
+            self.0.lock().notes(session.id).describe(conn);
+        }
+    }
+
+    /// The leader has seen the identities of another member's client. They outlive that member.
+    pub fn identified(&self, id: SessionId, identities: &[Id]) {
+        let mut tables = self.0.lock();
+        let notes = tables.notes(id);
+        if notes.identity.is_none() {
+            notes.identity = first_name(identities);
+        }
+        if notes.client.is_none() {
+            notes.client = identities.iter().find(|id| id.scheme == "ip").map(|address| clip(&address.id));
+        }
+    }
+
+    /// This member has decided to end a session.
+    pub fn ending(&self, id: SessionId, cause: SessionEnd, silent_since: Option<Instant>) {
+        let mut tables = self.0.lock();
+        let notes = tables.notes(id);
+        notes.cause = Some(cause);
+        notes.reported = silent_since;
+    }
+
+    /// Records and logs the end of a session.
+    pub fn ended(&self, end: &SessionEnded<'_>) {
+        let mut tables = self.0.lock();
+        let older = tables.older.remove(&end.id);
+        let mut notes = tables.newer.remove(&end.id).or(older).unwrap_or_default();
+        if let Some(conn) = end.conn {
+            notes.describe(conn);
+        }
+        let now = clock::now();
+        let wall_ms = |at: Instant| now.wall_ms - now.mono.since(at).as_millis() as i64;
+        let session = EndedSession {
+            id: end.id.0,
+            ended_ms: end.at_ms,
+            cause: if end.by_client {
+                SessionEnd::ByClient
+            } else {
+                notes.cause.unwrap_or(SessionEnd::ByServer)
+            },
+            client: notes.client,
+            identity: notes.identity,
+            heard_ms: notes.heard.map(wall_ms),
+            reported_ms: notes.reported.map(wall_ms),
+            timeout_ms: end.timeout_ms,
+            ephemeral: end.ephemeral.map(clip),
+        };
+        tables.keep(session.clone());
+        drop(tables);
+        log(&session);
+    }
+
+    /// The first `limit` sessions that `is_wanted` accepts, of those that clients closed or of the others.
+    pub fn page(
+        &self,
+        by_client: bool,
+        limit: usize,
+        is_wanted: impl Fn(&EndedSession) -> bool,
+    ) -> Vec<EndedSession> {
+        let tables = self.0.lock();
+        let list = if by_client { &tables.closed } else { &tables.ended };
+        let mut wanted: Vec<&EndedSession> = list.iter().filter(|session| is_wanted(session)).collect();
+        wanted.sort_by_key(|session| session.position());
+        wanted.into_iter().take(limit).cloned().collect()
+    }
+}
+
+/// The name by which an operator knows the client: its principal, or else the first other identity that it has proven.
+pub fn identity_of(conn: &Conn) -> Option<String> {
+    conn.login().map(|login| clip(&login.principal)).or_else(|| first_name(&conn.identities()))
+}
+
+fn first_name(identities: &[Id]) -> Option<String> {
+    let named = identities.iter().find(|id| !matches!(id.scheme.as_str(), "ip" | "super"))?;
+    // `Display` leaves the hash of a digest out.
+    Some(clip(&named.to_string()))
+}
+
+fn log(ended: &EndedSession) {
+    let session = SessionId(ended.id);
+    let text = match ended.cause {
+        // The member that replies to the client logs this.
+        SessionEnd::ByClient => return,
+        SessionEnd::ByServer if ended.client.is_none() => return debug!(%session, "session ended"),
+        SessionEnd::Expired => {
+            "session expired: its client was silent for longer than its time-out".to_owned()
+        }
+        cause => format!("session ended: {cause}"),
+    };
+    let heard_ms = ended.last_heard().map(Heard::wall_ms);
+    info!(
+        %session,
+        client = ended.client.as_deref(),
+        identity = ended.identity.as_deref(),
+        last_heard = heard_ms.map(|ms| java_iso8601(ms) + " UTC").as_deref(),
+        silent_ms = heard_ms.map(|ms| (ended.ended_ms - ms).max(0)),
+        timeout_ms = ended.timeout_ms,
+        ephemeral = ended.ephemeral.as_deref(),
+        "{text}"
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn end(record: &EndedSessions, id: usize, by_client: bool) {
+        let id = SessionId(id as i64);
+        record.ended(&SessionEnded {
+            id,
+            conn: None,
+            by_client,
+            at_ms: 1,
+            timeout_ms: None,
+            ephemeral: None,
+        });
+    }
+
+    #[test]
+    fn closed_sessions_do_not_displace_expired_ones_and_both_lists_are_bounded() {
+        let record = EndedSessions::default();
+        record.identified(SessionId(0), &[Id::new("ip", "10.0.0.7"), Id::new("digest", "bob:hash")]);
+        record.ending(SessionId(0), SessionEnd::Expired, None);
+        end(&record, 0, false);
+        (1..3 * CLOSED_SESSIONS_KEPT).for_each(|id| end(&record, id, true));
+        let all = |by_client| record.page(by_client, usize::MAX, |_| true);
+        assert_eq!(all(true).len(), CLOSED_SESSIONS_KEPT);
+        let expired = all(false).pop().expect("the expired session");
+        assert_eq!((expired.cause, expired.client.as_deref()), (SessionEnd::Expired, Some("10.0.0.7")));
+        assert!(expired.identity.is_some_and(|name| name.contains("bob") && !name.contains("hash")));
+        (1..2 * ENDED_SESSIONS_KEPT).for_each(|id| end(&record, id, false));
+        assert_eq!(all(false).len(), ENDED_SESSIONS_KEPT);
+    }
+
+    #[test]
+    fn notes_of_sessions_whose_end_is_never_seen_are_bounded() {
+        let mut tables = Tables::default();
+        for id in 0..3 * SESSION_CLIENTS_KEPT as i64 {
+            tables.notes(SessionId(id));
+        }
+        assert_eq!(tables.newer.len() + tables.older.len(), 2 * SESSION_CLIENTS_KEPT);
+    }
+}
