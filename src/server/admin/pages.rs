@@ -9,14 +9,17 @@ use std::ops::ControlFlow;
 
 use maud::{Markup, html};
 
+use super::actions;
+use super::browse;
 use super::ensemble_view::{Reports, SiteMap, ensemble_problems, member_lines};
 use super::identity::{Known, is_basic};
 use super::limit_use::limit_lines;
 use super::members::{Answers, Members, NoAnswer};
 use super::problems::problems;
+use super::reports;
 use super::search::search;
+use super::session_lists;
 use super::source::LiveSource;
-use super::{actions, browse, reports, session_lists};
 use crate::admin::console::action::Action;
 use crate::admin::console::overview::{EnsembleView, Expiry, Overview};
 use crate::admin::console::report::{Answer, Position, Problem, Question, SessionList, SessionQuery, Viewer};
