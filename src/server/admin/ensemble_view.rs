@@ -87,7 +87,9 @@ pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &Reports) -> 
 
 /// Members answer at different moments, so one may be ahead of what the leader has reported.
 fn lag(leader: i64, member: i64) -> Lag {
-    if member >= leader {
+    // Until its first transaction a leader reports the start of its epoch, and the others the end of the one before.
+    let is_epoch_empty = leader & 0xffff_ffff == 0;
+    if member >= leader || is_epoch_empty {
         Lag::Transactions(0)
     } else if member >> 32 == leader >> 32 {
         Lag::Transactions(leader.abs_diff(member))
@@ -175,6 +177,12 @@ mod tests {
         assert!(problems(5, &reports)[0].starts_with("no quorum"));
         reports.extend([3, 4].map(|id| (id, Ok(serving("follower", 9)))));
         assert!(problems(5, &reports).iter().all(|what| !what.contains("quorum")));
+    }
+
+    #[test]
+    fn nobody_lags_before_the_first_transaction_of_an_epoch() {
+        assert_eq!(lag(0x2_0000_0000, 0x1_0000_0007), Lag::Transactions(0));
+        assert_eq!(lag(0x2_0000_0001, 0x1_0000_0007), Lag::At(Zxid(0x1_0000_0007)));
     }
 
     #[test]
