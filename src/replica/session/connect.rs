@@ -56,10 +56,11 @@ fn reason_to_refuse(cx: &Context<'_>, applier: &Applier, request: &ConnectReques
         RoleState::Looking => false,
     };
     let store = cx.shared.store();
-    // A member serves only after it has applied the history with which its leader was established, and that history is
-    // final. A later zxid of an earlier epoch was given up by a restore or a promotion, so no other member has it either.
+    // The history with which a leader was established is final, and a serving member has it unless it is still applying
+    // it. A later zxid of an earlier epoch was given up by a restore or a promotion, so no other member has it either.
     // Refusing such clients would lock them out until the first write, which may have to come from one of them.
-    let epoch_start = cx.role.serving_epoch().map_or(Zxid::ZERO, |epoch| Zxid::new(epoch, 0));
+    let epoch = cx.role.serving_epoch().filter(|_| !applier.has_commits(cx.role));
+    let epoch_start = epoch.map_or(Zxid::ZERO, |epoch| Zxid::new(epoch, 0));
     let reached = store.tree.last_zxid().max(epoch_start);
     if !serves {
         Some("this server has no leader, or is not up to date yet; it must try another one")

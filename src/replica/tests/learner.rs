@@ -129,6 +129,36 @@ fn transaction(session: SessionId, cxid: i32, zxid: Zxid) -> Proposal {
 }
 
 #[test]
+fn a_client_of_an_earlier_epoch_is_accepted_only_after_the_history_is_applied() {
+    let mut w = World::member(2, |_| {});
+    w.node.learn(w.now);
+    let last = Zxid::new(1, 5000);
+    for counter in 1..=last.counter() {
+        w.node.proposed(&transaction(SessionId(9), 1, Zxid::new(1, counter)), w.now).unwrap();
+    }
+    w.node.handle_committed(last, w.now);
+    w.node.serve(2, w.now);
+    let connect = |w: &mut World, seen: Zxid| {
+        let conn = w.dial();
+        let request = ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: seen.0,
+            timeout: 4000,
+            session_id: 0,
+            password: vec![],
+            read_only: None,
+        };
+        w.node.handle(accept_connect(&conn, request), w.now);
+        conn.phase()
+    };
+    assert!(w.node.is_behind());
+    assert_eq!(connect(&mut w, last), Phase::Closed);
+    w.node.finish(w.now);
+    assert_eq!(connect(&mut w, Zxid::new(1, 9000)), Phase::Connecting);
+    assert_eq!(connect(&mut w, Zxid::new(2, 1)), Phase::Closed);
+}
+
+#[test]
 fn a_session_that_the_leader_will_not_have_is_refused() {
     let mut w = World::member(2, |_| {});
     w.node.learn(w.now);

@@ -127,10 +127,10 @@ fn a_session_that_was_held_by_the_new_leader_lives_while_its_client_pings() {
 fn a_longer_timeout_of_a_resumed_session_outlives_the_leader() {
     for at_leader in [false, true] {
         let (mut cluster, leader, followers) = three();
-        let session = cluster.connect(followers[0]).conn.session_id();
-        cluster.open(if at_leader { leader } else { followers[1] }, session, 40_000);
+        let session = cluster.open(followers[0], SessionId::NONE, 4000).conn.session_id();
+        cluster.open(if at_leader { leader } else { followers[1] }, session, 20_000);
         cluster.kill(leader);
         let next = cluster.elect();
-        assert_eq!(cluster.servers[&next].member.shared().store().sessions[&session.0], 40_000);
+        assert_eq!(cluster.servers[&next].member.shared().store().sessions[&session.0], 20_000);
     }
 }
