@@ -20,7 +20,7 @@ table! {
         "request_throttle_drop_stale" "zookeeper.request_throttle_drop_stale" BOOL, "true" "" WORKS, "With request_throttle_max_requests: drop stale requests.";
         "request_stale_latency_check" "zookeeper.request_stale_latency_check" BOOL, "false" "" WORKS, "A request older than its session's time-out is stale.";
         "request_stale_connection_check" "zookeeper.request_stale_connection_check" BOOL, "true" "" WORKS, "A request whose connection is closed is stale.";
-        "request_throttler.shutdownTimeout" "zookeeper.request_throttler.shutdownTimeout" from(0), "10000" "ms" none("the end of the server has bounds of its own and takes at most 9 s"), "How long the end of the server waits for requests under way.";
+        "request_throttler.shutdownTimeout" "zookeeper.request_throttler.shutdownTimeout" from(0), "10000" "ms" none("the end of the server has bounds of its own and takes at most 14 s"), "How long the end of the server waits for requests under way.";
         "throttled_op_wait_time" "zookeeper.throttled_op_wait_time" ANY_INT, "0" "ms" WORKS, "A request that waited longer is answered with THROTTLEDOP; 0 is off.";
         "largeRequestMaxBytes" "zookeeper.largeRequestMaxBytes" from(1), "104857600" "bytes" WORKS, "Bytes of all large requests together.";
         "largeRequestThreshold" "zookeeper.largeRequestThreshold" ANY_INT, "-1" "bytes" WORKS, "Size above which a request is large; -1 is off.";
