@@ -94,6 +94,17 @@ pub struct LogMember {
     pub latest_time: i64,
     /// Adler-32 of the last one's entry: where a later backup goes on.
     pub last_checksum: u32,
+    /// Set if transactions may be missing between this zxid and `first`, although `first` begins an epoch. The zxids alone
+    /// do not show such a gap. Earlier releases refuse a manifest with this field, and would otherwise restore across it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gap_after: Option<Z>,
+}
+
+impl LogMember {
+    /// Whether its first transaction is known to be the one that follows the state at `last`.
+    pub fn continues(&self, last: Zxid) -> bool {
+        follows(last, self.first.0) && self.gap_after.is_none_or(|gap| last > gap.0)
+    }
 }
 
 /// Whose data it is.
@@ -290,7 +301,17 @@ mod tests {
             first_time: 1,
             latest_time: 2,
             last_checksum: 3,
+            gap_after: None,
         }
+    }
+
+    #[test]
+    fn a_log_that_begins_an_epoch_continues_only_a_state_after_its_gap() {
+        let whole = log(0x2_0000_0001, 0x2_0000_0009);
+        assert!(whole.continues(Zxid(0x1_0000_0002)));
+        let after_gap = LogMember { gap_after: Some(Z(Zxid(0x1_0000_0002))), ..whole };
+        assert!(!after_gap.continues(Zxid(0x1_0000_0002)));
+        assert!(after_gap.continues(Zxid(0x1_0000_0005)));
     }
 
     fn snapshot(zxid: i64) -> SnapshotMember {

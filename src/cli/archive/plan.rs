@@ -83,6 +83,8 @@ pub struct Plan<D: Disk> {
     pub digest: Option<RecordedDigest>,
     /// What an operator may want to know.
     pub notices: Vec<String>,
+    /// Whether the server's log still has the last transaction of the earlier backup.
+    overlaps: bool,
 }
 
 /// Where an earlier backup ended.
@@ -126,7 +128,14 @@ pub fn further<D: Disk>(
     let mut notices = Vec::new();
     let mut newest = if anew { snapshots(disk, dirs, false, pace, &mut notices)? } else { Vec::new() };
     let mut plan = logs(disk, dirs, known.last, Some(known), pace)?;
-    let gap = plan.logs.first().is_some_and(|(first, _)| !follows(known.last, first.first.0));
+    // The first zxid of an epoch can follow any earlier one. So it is known to follow the backup's last transaction only if
+    // the server's files have that transaction directly before it.
+    let is_anchored =
+        plan.overlaps || names::snapshots(disk, &dirs.snap())?.iter().any(|s| s.zxid == known.last);
+    let next = plan.logs.first().map(|(first, _)| first.first.0);
+    let hidden_gap = next
+        .is_some_and(|next| !is_anchored && follows(known.last, next) && next.epoch() > known.last.epoch());
+    let gap = hidden_gap || next.is_some_and(|next| !follows(known.last, next));
     // A member that learned everything from the leader may have a snapshot alone.
     let newer =
         || Ok::<_, Fault>(names::snapshots(disk, &dirs.snap())?.first().is_some_and(|s| s.zxid > known.last));
@@ -136,7 +145,8 @@ pub fn further<D: Disk>(
     }
     plan.snapshots = newest.into_iter().filter(|(s, _)| s.zxid.0 > have).collect();
     plan.notices.extend(notices);
-    if let Some((first, _)) = plan.logs.first().filter(|_| gap) {
+    if let Some((first, _)) = plan.logs.first_mut().filter(|_| gap) {
+        first.gap_after = hidden_gap.then_some(Z(known.last));
         let (from, to) = (known.last, first.first.0);
         let bridged =
             plan.snapshots.last().is_some_and(|(s, _)| s.zxid >= first.first || follows(s.zxid.0, to));
@@ -289,7 +299,13 @@ fn logs<D: Disk>(
             Piece { file, path: log.path.clone(), head, extents: built.extents, expected, name },
         ));
     }
-    Ok(Plan { snapshots: Vec::new(), logs, digest: taking.digest, notices: end.into_iter().collect() })
+    Ok(Plan {
+        snapshots: Vec::new(),
+        logs,
+        digest: taking.digest,
+        notices: end.into_iter().collect(),
+        overlaps: taking.met,
+    })
 }
 
 /// A piece under construction.
@@ -385,6 +401,7 @@ impl Building {
             first_time: time,
             latest_time: time,
             last_checksum: 0,
+            gap_after: None,
         };
         Building { segment, member, sums, extents: Vec::new() }
     }

@@ -75,6 +75,9 @@ pub fn member_addresses(
     let own = settings.and_then(|settings| own(settings, transport));
     let my_id = settings.and_then(|settings| settings.quorum.my_id);
     let usual_port = usual_port.or(own.as_ref().map(|own| own.port));
+    let listener = settings.and_then(|settings| transport.listener(settings));
+    let listens_everywhere =
+        listener.is_some_and(|(port, bound)| Some(port) == usual_port && bound.is_none_or(is_wildcard));
     let address_of = |id: u64, member: &Member| {
         if Some(id) == my_id && own.is_some() {
             return own.clone();
@@ -85,7 +88,10 @@ pub fn member_addresses(
             return Some(HostPort { host: host.to_owned(), port: client.port });
         }
         let is_shared = ensemble.members.values().filter(|other| host_of(other) == Some(host)).count() > 1;
-        usual_port.filter(|_| !is_shared).map(|port| HostPort { host: host.to_owned(), port })
+        // Every loopback address leads to the local member if that listens on all addresses.
+        let is_local =
+            listens_everywhere && host.parse().map_or(host == "localhost", |ip: IpAddr| ip.is_loopback());
+        usual_port.filter(|_| !is_shared && !is_local).map(|port| HostPort { host: host.to_owned(), port })
     };
     ensemble.members.iter().filter_map(|(id, member)| Some((*id, address_of(*id, member)?))).collect()
 }

@@ -146,14 +146,14 @@ pub fn find<D: Disk>(archive: &Archive<D>, at: At) -> Result<Point<'_>, Fault> {
     let logs: Vec<&LogMember> = behind.take_while(|l| l.first.0 <= target).collect();
     let mut last = snapshot.zxid.0;
     for l in &logs {
-        if l.first.0 > last && !follows(last, l.first.0) {
+        if l.first.0 > last && !l.continues(last) {
             return Err(gap(last, l.first.0, target));
         }
         last = l.last.0;
     }
-    let next = m.logs.iter().map(|l| l.first.0).find(|first| *first > target);
-    if last < target && !next.is_some_and(|next| follows(last, next)) {
-        return Err(gap(last, next.unwrap_or(m.last()), target));
+    let next = m.logs.iter().find(|l| l.first.0 > target);
+    if last < target && !next.is_some_and(|next| next.continues(last)) {
+        return Err(gap(last, next.map_or(m.last(), |next| next.first.0), target));
     }
     let mut point = Point { snapshot, logs, zxid: snapshot.zxid.0, time: None, digest: None, cut: 0 };
     if let Some(newest) = point.logs.last() {
@@ -224,8 +224,9 @@ fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Fault> 
             "no transaction of the archive is so old: {first}; choose a later time, or give --at end"
         )));
     };
+    let is_after_gap = |next| manifest.logs.iter().any(|l| l.first.0 == next && !l.continues(last));
     let resumes_at = match next {
-        Some(next) if follows(last, next) => return Ok(last),
+        Some(next) if follows(last, next) && !is_after_gap(next) => return Ok(last),
         Some(next) => next,
         // The archive ends with a snapshot, which does not say when its transactions happened.
         None if manifest.last() > last => manifest.last(),

@@ -32,8 +32,10 @@ impl<'t> Counter<'t> {
     /// The counter of `node`, which is restored as `path`, if it may have to be advanced.
     pub fn of(path: &str, node: NodeView<'t>) -> Option<Counter<'t>> {
         let wanted = u64::try_from(node.persisted().cversion).ok()?;
-        let restored =
-            node.children_from(0).filter(|child| !matches!(child.owner(), Owner::Session(_))).count() as u64;
+        let is_left_out = |child: &NodeView<'_>| {
+            matches!(child.owner(), Owner::Session(_)) || (child.name() == "zookeeper" && node.path() == "/")
+        };
+        let restored = node.children_from(0).filter(|child| !is_left_out(child)).count() as u64;
         (wanted > restored).then(|| {
             let is_in_use = node.children().any(has_sequence_number);
             Counter { path: path.to_owned(), node, wanted, restored, is_in_use }

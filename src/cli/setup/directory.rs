@@ -7,7 +7,7 @@
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
@@ -50,11 +50,12 @@ impl File {
     }
 }
 
-/// Creates the output directory, or accepts an empty one.
+/// Creates the output directory, or accepts an empty one and closes it to other users.
 pub fn create_empty(out: &Path) -> Result<(), SetupError> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(out);
     match created.and_then(|()| fs::read_dir(out)).map(|mut entries| entries.next()) {
-        Ok(None) => Ok(()),
+        Ok(None) => fs::set_permissions(out, fs::Permissions::from_mode(0o700))
+            .map_err(|source| SetupError::Write { path: out.to_owned(), source }),
         Ok(Some(_)) => Err(SetupError::NotEmpty(out.to_owned())),
         Err(source) => Err(SetupError::Write { path: out.to_owned(), source }),
     }

@@ -39,7 +39,9 @@ const TIMEOUT_SECONDS: u64 = 5;
 pub struct StatusArgs {
     /// The same as --config; further arguments are ignored, as by zkServer.sh
     #[arg(value_name = "ZOO_CFG", conflicts_with = "config")]
-    arguments: Vec<PathBuf>,
+    file: Option<PathBuf>,
+    #[arg(hide = true, allow_hyphen_values = true)]
+    ignored: Vec<std::ffi::OsString>,
     /// Show all members
     #[arg(long)]
     ensemble: bool,
@@ -75,7 +77,7 @@ fn parse_member(text: &str) -> Result<(u64, HostPort), String> {
 
 /// Runs `oxkeeper status`; returns the exit code.
 pub fn run(args: &StatusArgs) -> i32 {
-    let named = args.config.as_ref().or(args.arguments.first()).cloned();
+    let named = args.config.as_ref().or(args.file.as_ref()).cloned();
     let config = named.or_else(|| args.connection.server.is_none().then(member::default_config));
     let timeout = Duration::from_secs(args.timeout);
     if !(args.ensemble || args.json || args.safe_to_stop.is_some() || !args.member.is_empty()) {
