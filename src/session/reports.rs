@@ -11,13 +11,16 @@
 
 use crate::limits::LEADER_LINKS;
 use crate::types::{Instant, ServerId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
+
+/// An interruption matters for one session timeout, and every check of a session looks at all that are kept.
+const INTERRUPTIONS_KEPT: usize = 16;
 
 /// A learner's answer to its leader, in times of the leader's clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Report {
-    /// The learner has named every session that it heard from before this time. `None` if this answer names no sessions.
+    /// The learner has named every session that it heard from before this time. `None` if the learner has just joined.
     pub complete_until: Option<Instant>,
     /// The learner answered no later than this.
     pub answered: Instant,
@@ -27,11 +30,20 @@ pub struct Report {
 #[derive(Debug, Default)]
 pub struct Reports {
     learners: BTreeMap<ServerId, Report>,
+    /// The last reports of learners that have joined again since, oldest first. A learner that has restarted never reports
+    /// what it heard just before, so its later reports do not close that gap.
+    interrupted: VecDeque<Report>,
 }
 
 impl Reports {
     pub fn record(&mut self, learner: ServerId, report: Report) {
         let known = self.learners.entry(learner).or_insert(report);
+        if report.complete_until.is_none() && known.complete_until.is_some() {
+            if self.interrupted.len() == INTERRUPTIONS_KEPT {
+                self.interrupted.pop_front();
+            }
+            self.interrupted.push_back(std::mem::replace(known, report));
+        }
         known.complete_until = known.complete_until.max(report.complete_until);
         known.answered = known.answered.max(report.answered);
         if self.learners.len() > LEADER_LINKS
@@ -44,7 +56,11 @@ impl Reports {
     /// The time from which the timeout of a global session counts, if the leader last heard of it at `heard`.
     pub fn timeout_start(&self, heard: Instant, timeout: Duration) -> Instant {
         let proves_silence = Some(heard + timeout / 2);
-        let missing = self.learners.values().filter(|report| report.complete_until < proves_silence);
+        let missing = self
+            .learners
+            .values()
+            .chain(&self.interrupted)
+            .filter(|report| report.complete_until < proves_silence);
         let start = missing.map(|report| report.answered).fold(heard, Instant::max);
         // A learner that keeps joining without ever reporting must not keep sessions alive.
         start.min(heard + timeout)
@@ -94,10 +110,10 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_that_returns_ends_the_delay_with_its_first_report() {
+    fn after_a_learner_has_returned_the_timeout_starts_at_its_last_answer_before_that() {
         let lost = (1, Some(11_900), 12_000);
         assert_eq!(start(&[lost, (1, None, 15_000)]), 15_000);
-        assert_eq!(start(&[lost, (1, None, 15_000), (1, Some(15_001), 15_002)]), 10_000);
+        assert_eq!(start(&[lost, (1, None, 15_000), (1, Some(15_001), 15_002)]), 12_000);
     }
 
     #[test]

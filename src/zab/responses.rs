@@ -41,12 +41,14 @@ pub(super) struct Responses(BTreeMap<ServerId, Option<Instant>>);
 impl Responses {
     /// Records the acknowledgement of NEWLEADER, which reports no sessions.
     pub fn record_join(&mut self, learner: ServerId) {
-        self.0.entry(learner).or_default();
+        self.0.insert(learner, None);
     }
 
     /// Records a learner's answer, and moves the entries for its observers out of `touches`.
     pub fn record(&mut self, learner: ServerId, asked: Option<Instant>, touches: &mut Vec<Touch>) {
-        self.0.insert(learner, asked);
+        // A join is passed on by itself, because it tells the leader that earlier reports were interrupted.
+        let entry = self.0.entry(learner).or_insert(asked);
+        *entry = entry.and(asked);
         for entry in touches.extract_if(.., |touch| touch.timeout < 0) {
             let age = Duration::from_millis(entry.timeout.unsigned_abs().into());
             self.0.insert(ServerId(entry.session.0), asked.and_then(|asked| asked.checked_sub(age)));

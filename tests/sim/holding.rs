@@ -93,6 +93,7 @@ pub fn clients_move_before_an_election(plan: &mut Plan) {
     plan.shape.voters = 3;
     plan.shape.clients = 8;
     plan.shape.think = 30 * MS;
+    plan.shape.small_steps = false;
 }
 
 #[test]

@@ -50,7 +50,7 @@ pub const ALL: &[Proof] = &[
     proof(4, "ack-before-sync", 0, slow_and_calm),
     proof(5, "epoch-before-history", 7, any),
     proof(6, "observer-unlogged", 0, calm),
-    proof(7, "serves-before-synced", 5, any),
+    proof(7, "serves-before-synced", 0, any),
     proof(8, "session-forgotten", 2, snapshots),
     proof(9, "digest-misloaded", 0, snapshots),
     proof(10, "touches-unheard", 0, without_ephemerals),

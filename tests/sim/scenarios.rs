@@ -492,7 +492,7 @@ pub const ALL: &[Scenario] = &[
         "a write whose transaction was truncated is not submitted again",
         "truncated-write-stays-matched",
         &["I11", "I12", "I15"],
-        40,
+        29,
     )
     .shaped(minority_with_longer_log),
     row(

@@ -38,9 +38,14 @@ impl Admitter {
                 return leader.queue_sync(SyncOrigin::Learner(from.link), cx.proposer.last());
             }
             Some(OpCode::CreateSession) => return self.forwarded_session(cx, applier, from, &request),
-            Some(OpCode::CloseSession) => {
+            // A close with the xid 0 is the learner's own decision. A client's close is refused like any other write
+            // if that client has since resumed its session elsewhere.
+            Some(OpCode::CloseSession)
+                if xid == 0 || !leader.is_owned_elsewhere(session, Owner::Learner(from.server)) =>
+            {
                 return self.close_session(cx, applier, session, xid, Source::Elsewhere, None);
             }
+            Some(op @ OpCode::CloseSession) => Some(op),
             op => op.filter(|op| is_client_write(*op)),
         };
         // A session that is unknown here may be a local session of that learner, which has no owner. But the learner may
@@ -56,6 +61,7 @@ impl Admitter {
             let admitted = match op {
                 None => Admitted::Refused(Code::Unimplemented),
                 Some(_) if has_ended => Admitted::Refused(Code::SessionExpired),
+                Some(OpCode::CloseSession) => Admitted::Refused(Code::SessionMoved),
                 Some(op) => admission.admit(op, &request.record),
             };
             admission.logged_anyway(admitted)

@@ -78,6 +78,10 @@ impl LeaderState {
         *self.owners.entry(session).or_insert(server) == server || mutant::on("moved-session-writes")
     }
 
+    pub fn is_owned_elsewhere(&self, session: SessionId, server: Owner) -> bool {
+        self.owners.get(&session).is_some_and(|owner| *owner != server)
+    }
+
     pub fn set_owner(&mut self, session: SessionId, server: Owner) {
         self.owners.insert(session, server);
     }

@@ -95,6 +95,19 @@ fn the_last_zxid_of_an_epoch_is_not_handed_out() {
 }
 
 #[test]
+fn a_close_that_was_sent_before_the_session_moved_is_refused() {
+    let mut w = leader(|_| {});
+    w.node.forwarded(LINK, forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]), vec![], w.now);
+    assert!(w.revalidate(learner(8), Touch { session: SessionId(77), timeout: 4096 }));
+    made(&mut w);
+    let close = Forwarded { cxid: 5, ..forwarded(77, OpCode::CloseSession.number(), &[]) };
+    w.node.forwarded(LINK, close.clone(), vec![], w.now);
+    assert_eq!(made(&mut w)[0].txn, Txn::Error { err: Code::SessionMoved.number() });
+    w.node.forwarded(learner(8), close, vec![], w.now);
+    assert!(matches!(made(&mut w)[0].txn, Txn::CloseSession { .. }));
+}
+
+#[test]
 fn a_forwarded_request_always_ends_in_a_transaction_of_its_own() {
     let mut w = leader(|_| {});
     w.node.forwarded(LINK, forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]), vec![], w.now);

@@ -75,8 +75,9 @@ impl Sessions {
     fn leads_again(&mut self, who: Who, epoch: u32, now: Time) {
         match self.led.insert(who, (epoch, None)) {
             Some((before, Some(over))) if before + 1 == epoch => {
+                // A client that was held through the election may have been heard after `over`.
                 let of = self.heard.iter_mut().filter(|((at, _), _)| *at == who).map(|(_, heard)| heard);
-                of.chain(self.leads.get_mut(&who)).for_each(|since| *since += now - over);
+                of.chain(self.leads.get_mut(&who)).for_each(|since| *since = (*since + now - over).min(now));
             }
             _ => _ = self.leads.insert(who, now),
         }

@@ -123,7 +123,6 @@ impl ClientOrder {
             if let Some((last_xid, proposed)) = self.resumed.get(&header.client_id)
                 && header.cxid <= *last_xid
                 && header.zxid.0 > *proposed
-                && !matches!(known.record.txn, Txn::CloseSession { .. })
             {
                 let (session, xid) = (header.client_id, header.cxid);
                 return Err(format!(
