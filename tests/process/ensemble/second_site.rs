@@ -293,6 +293,10 @@ fn ensemble_a_frozen_member_drops_the_requests_of_callers_that_gave_up() {
 fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
     let _turn = turn();
     let (mut group, _wan) = start(Security::PLAIN, &[]);
+    wait_until(&mut group, "heartbeats show that the standby site has the data", |group| {
+        let (_, said) = promote(group, 4, &["--dry-run"]);
+        said.matches("(standby site): up to").count() == 3
+    });
     site(0).for_each(|id| group.member(id).signal(Signal::STOP));
     let mut outcome = (None, String::new());
     wait_until(&mut group, "the heartbeats are overdue", |group| {
