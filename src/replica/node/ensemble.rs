@@ -134,7 +134,7 @@ impl Node {
     /// Proposes a transaction that only takes a zxid.
     pub(in crate::replica) fn propose_empty(&mut self, now: Now) {
         let Parts { mut cx, admitter, applier, .. } = self.parts(now);
-        admitter.propose_empty(&mut cx, applier, Source::Own);
+        admitter.propose_empty(&mut cx, applier);
     }
 }
 

@@ -104,8 +104,8 @@ impl Node {
         parts.route_deferred(Budget::UNLIMITED);
     }
 
-    /// Ends read-only mode. Connections that are being held stay open.
-    pub fn stop_reading(&mut self, now: Now) {
+    /// Like [`Node::look`], but leaves a hold as it is. This ends read-only mode during an election.
+    pub fn look_unless_holding(&mut self, now: Now) {
         if !self.is_holding() {
             self.look(now);
         }

@@ -160,11 +160,11 @@ impl Admitter {
 
     /// Proposes a transaction that changes nothing. It has no session, so that no learner takes it for the answer to a
     /// request.
-    pub fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier, source: Source) {
-        let Some(zxid) = self.next_zxid(cx) else { return cx.abandon(source) };
+    pub fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
+        let Some(zxid) = self.next_zxid(cx) else { return };
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: cx.now.wall_ms, kind: kind::ERROR };
         let record = Record { header, txn: Txn::Error { err: Code::Ok.number() }, digest: None };
-        propose(cx, applier, record, source, None);
+        propose(cx, applier, record, Source::Own, None);
     }
 
     /// Proposes the record of a session's new connection: see [`moves`].

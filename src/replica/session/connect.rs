@@ -2,8 +2,8 @@
 //!
 //! # Invariants
 //!
-//! * A client that has seen a later zxid than this server is refused, because it would go back in time. A member that
-//!   serves in an epoch has seen all that is left of the earlier ones.
+//! * A client that has seen a later zxid than this server is refused, because it would go back in time. The exception is a
+//!   zxid of an earlier epoch that a restore or a promotion has discarded.
 //! * A client learns of its new session only after the session's transaction is applied.
 //! * A session is handed over only to a client that knows its password. The connection that holds it is not touched
 //!   before that is proven.

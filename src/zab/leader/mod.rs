@@ -349,10 +349,14 @@ impl Leader {
         self.answer_revalidations();
     }
 
+    /// Whether `zxid` was proposed and is no longer outstanding. The start of the epoch counts as committed.
+    fn has_committed(&self, zxid: Zxid) -> bool {
+        zxid <= self.proposed && self.outstanding.front().is_none_or(|oldest| oldest.proposal.zxid > zxid)
+    }
+
     fn answer_revalidations(&mut self) {
         while let Some((after, link, answer)) = self.revalidations.front().copied()
-            && after <= self.proposed
-            && self.outstanding.front().is_none_or(|oldest| oldest.proposal.zxid > after)
+            && self.has_committed(after)
         {
             self.revalidations.pop_front();
             self.send(link, Packet::with(PacketKind::Revalidate, Zxid(-1), answer.encode()));

@@ -62,8 +62,7 @@ impl Leader {
     /// Answers the confirmed syncs for which every earlier transaction is committed.
     pub(super) fn answer_syncs(&mut self) {
         while let Some(sync) = self.syncs.front()
-            && sync.after <= self.proposed
-            && self.outstanding.front().is_none_or(|oldest| oldest.proposal.zxid > sync.after)
+            && self.has_committed(sync.after)
             && sync.round <= self.confirmed_round().map(|confirmed| confirmed.round)
         {
             self.answer_oldest_sync();

@@ -363,7 +363,7 @@ fn begin_round(cx: &mut Context, now: Now) {
 /// Withdraws the vote, and stops serving reads.
 fn abandon_election(why: impl Display, cx: &mut Context, now: Now) {
     cx.election.resign();
-    cx.node.stop_reading(now);
+    cx.node.look_unless_holding(now);
     cx.report_no_leader(ServerRole::Looking, why);
 }
 

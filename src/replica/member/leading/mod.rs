@@ -69,7 +69,7 @@ pub(super) struct Leading {
 impl Leading {
     /// Begins discovery. Clients are served only once a quorum has synchronized with this member's history.
     pub fn begin(vote: Vote, window: Window, learners: EarlyLearners, cx: &mut Context, now: Now) -> Leading {
-        cx.node.stop_reading(now);
+        cx.node.look_unless_holding(now);
         if !cx.config.leader_serves {
             cx.node.abandon_hold("this server leads, and leaderServes is off", now);
         }

@@ -95,7 +95,7 @@ impl Member {
         match &mut self.phase {
             Phase::Electing(electing) => {
                 // If this has ended a hold, the node still has the state of a learner.
-                self.cx.node.stop_reading(now);
+                self.cx.node.look_unless_holding(now);
                 let readiness = electing.reloaded(window, &mut self.cx);
                 self.look_if_ready(readiness, now);
             }
