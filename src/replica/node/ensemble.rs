@@ -1,5 +1,8 @@
-//! What the replication protocol passes to a node, and takes from it. A call for a role that the node does not have is
-//! ignored, because messages can still arrive after their role has ended.
+//! The interface between a node and the replication protocol: the calls that deliver protocol messages to the
+//! node, and the calls that collect what the node wants to send.
+//!
+//! A call that is meant for a role the node does not have is ignored, because messages can still arrive after
+//! their role has ended.
 
 use super::{Node, Parts};
 use crate::disk::Durable;
@@ -18,20 +21,22 @@ use crate::types::{Id, LinkId, Now, ServerId, Zxid};
 use crate::zab::Proposal;
 use crate::zab::leader::SyncOrigin;
 
-/// Why a learner cannot take a proposal.
+/// The reason why a learner rejects a proposal from its leader.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BadProposal {
-    #[error("peer: the leader's transaction {zxid} cannot be read: {cause}")]
+    #[error("peer: cannot decode transaction {zxid} from the leader: {cause}")]
     Malformed { zxid: Zxid, cause: TxnError },
-    #[error("peer: the leader's proposal {zxid} contains the transaction {contained}")]
+    #[error("peer: the leader's proposal {zxid} contains a transaction with a different zxid, {contained}")]
     Mislabelled { zxid: Zxid, contained: Zxid },
-    #[error("peer: the leader proposes {zxid} after {last}")]
+    #[error("peer: the leader proposed {zxid} out of order, after {last}")]
     OutOfOrder { zxid: Zxid, last: Zxid },
 }
 
 impl Node {
-    /// A quorum has committed everything up to here.
+    /// Marks all transactions up to and including `upto` as committed by a quorum, and starts to apply them.
     pub fn handle_committed(&mut self, upto: Zxid, now: Now) {
+        // A node that is holding its connections and has no established leader yet only records the commit,
+        // because applying a transaction cannot be undone.
         if matches!(self.role, RoleState::Leading(_) | RoleState::Learning(_))
             && !self.postpone_commit(upto, now)
         {
@@ -39,17 +44,19 @@ impl Node {
         }
     }
 
-    /// Everything up to here is durable on this member. The node only measures how long that took.
+    /// Reports that all transactions up to `upto` are durable on this member. The node uses this only for
+    /// latency metrics; commits come from [`Node::handle_committed`].
     pub fn handle_logged(&mut self, upto: &Durable<Zxid>, now: Now) {
         self.applier.note_logged(&self.shared, *upto.get(), now);
     }
 
-    /// What the last [`Node::renew_lease`] was given.
+    /// Returns the value that was last passed to [`Node::renew_lease`].
     pub fn contact(&self) -> Contact {
         self.shared.lease.contact()
     }
 
-    /// Lets output flow to the clients for as long as `contact` allows.
+    /// Extends the lease that allows this member to send to its clients, and wakes the connections whose
+    /// output was waiting for it.
     #[inline]
     pub fn renew_lease(&mut self, contact: Contact) {
         for conn in self.shared.lease.renew(contact).values() {
@@ -57,47 +64,52 @@ impl Node {
         }
     }
 
-    /// Applies nothing after this committed transaction until the stop is lifted with `None`.
+    /// Pauses applying after the committed transaction `zxid`, so that a snapshot for a learner can start at
+    /// exactly that point. Passing `None` lifts the pause.
     pub fn stop_at(&mut self, zxid: Option<Zxid>) {
         self.applier.stop_at(zxid);
     }
 }
 
-/// On a leader.
+/// Methods for the leader.
 impl Node {
-    /// Sets the membership that reconfigurations are checked against.
+    /// Sets the current membership, which reconfiguration requests are validated against.
     pub fn stand(&mut self, standing: Standing) {
         if let Some(leader) = self.role.leader_mut() {
             leader.set_standing(standing);
         }
     }
 
-    /// Takes a request of a learner's client.
+    /// Handles a request that a learner has forwarded for one of its clients. `auth` holds the client's
+    /// identities.
     pub fn forwarded(&mut self, from: LearnerLink, request: Forwarded, auth: Vec<Id>, now: Now) {
         self.parts(now).submit(Deferred::Forwarded { from, request, auth });
     }
 
-    /// A learner's client wants to resume its session. [`Node::take_revalidations`] has the answer.
+    /// Handles a learner's request to resume a session for one of its clients. The response is collected with
+    /// [`Node::take_revalidations`].
     pub fn revalidate(&mut self, from: LearnerLink, touch: Touch, now: Now) {
         self.parts(now).submit(Deferred::Revalidation { from, touch });
     }
 
-    /// The answers to [`Node::revalidate`] since the last call. Each must be sent directly after the commit of
-    /// the transaction that it names.
+    /// Appends the pending responses to [`Node::revalidate`] to `into`. The caller must send each response
+    /// directly after the commit of the zxid that comes with it.
     pub fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation, Zxid)>) {
         if let Some(leader) = self.role.leader_mut() {
             leader.take_revalidations(into);
         }
     }
 
-    /// The syncs since the last call, in order, each with the transaction whose commit it must follow.
+    /// Appends the syncs that have arrived since the last call to `into`, in order. Each comes with the zxid
+    /// that must be committed before the sync is answered.
     pub fn take_syncs(&mut self, into: &mut Vec<(SyncOrigin, Zxid)>) {
         if let Some(leader) = self.role.leader_mut() {
             leader.take_syncs(into);
         }
     }
 
-    /// A quorum has confirmed this leader for the oldest unconfirmed sync of its own clients.
+    /// Releases the oldest waiting sync of the leader's own clients. Call this when a quorum has confirmed,
+    /// after the sync arrived, that this node is still the leader.
     pub fn sync_confirmed(&mut self, now: Now) {
         if self.role.leader().is_some() {
             let Parts { mut cx, applier, .. } = self.parts(now);
@@ -105,24 +117,30 @@ impl Node {
         }
     }
 
-    /// A learner has answered. Sessions whose clients may be connected to it wait for its reports.
+    /// Records a learner's response to a ping. The session tracker uses these reports to delay the expiry of
+    /// sessions whose clients may be connected to a learner that has stopped responding.
     pub fn record_report(&mut self, learner: ServerId, report: Report) {
         if self.role.leader().is_some() {
             self.shared.sessions.lock().record_report(learner, report);
         }
     }
 
-    /// A learner has heard from the clients of these sessions.
+    /// Restarts the timeouts of the sessions that the learner `server` reports as active.
     pub fn touched(&mut self, server: ServerId, touches: &[Touch], now: Now) {
         if let Some(leader) = self.role.leader_mut() {
             leader.touch(&mut self.shared.sessions.lock(), server, touches, now.mono);
         }
     }
 
-    /// A member has acknowledged the proposals after `before` up to `upto`. One in `leader.ackLoggingFrequency` is
-    /// measured, unless it has been applied already.
+    /// Samples the acknowledgement latency of `server`, which has just acknowledged the proposals after
+    /// `before` up to and including `upto`.
+    ///
+    /// One in every `leader.ackLoggingFrequency` proposals is measured. A proposal that has already been
+    /// applied is skipped, because its timestamp is no longer in the pipeline.
     pub fn handle_acknowledged(&self, server: ServerId, before: Zxid, upto: Zxid, now: Now) {
         let Some(every) = self.shared.config.ack_every.map(i64::from).filter(|n| *n > 0) else { return };
+        // One acknowledgement can cover many proposals. Sample the newest one whose zxid is a multiple of the
+        // frequency.
         let sample = Zxid(upto.0.saturating_sub(upto.0.rem_euclid(every)));
         if sample > before
             && let Some(header) = self.applier.pipeline().header(sample)
@@ -131,19 +149,22 @@ impl Node {
         }
     }
 
-    /// Proposes a transaction that only takes a zxid.
+    /// Proposes a transaction that uses up a zxid and has no other effect.
     pub(in crate::replica) fn propose_empty(&mut self, now: Now) {
         let Parts { mut cx, admitter, applier, .. } = self.parts(now);
         admitter.propose_empty(&mut cx, applier);
     }
 }
 
-/// On a follower or an observer.
+/// Methods for followers and observers.
 impl Node {
-    /// Queues a proposal of the leader until it is committed. After an error the learner must leave this leader.
+    /// Queues a proposal from the leader until it is committed. If this returns an error, the learner must
+    /// disconnect from that leader.
     pub fn proposed(&mut self, proposal: &Proposal, now: Now) -> Result<(), BadProposal> {
         let Some(learner) = self.role.learner_mut() else { return Ok(()) };
         let zxid = proposal.zxid;
+        // A long multi is not fully decoded here. The applier decodes its parts in steps, so that one large
+        // proposal does not stall the core.
         let (record, unread) =
             txn::decode_lazily(&proposal.bytes, self.shared.config.portion("multi-applied-at-once"))
                 .map_err(|cause| BadProposal::Malformed { zxid, cause })?;
@@ -153,8 +174,12 @@ impl Node {
         if zxid <= self.proposer.last() {
             return Err(BadProposal::OutOfOrder { zxid, last: self.proposer.last() });
         }
+        // Match the proposal to a local client's request now rather than at commit time. By then a client may
+        // have resumed the session here and sent a different request with the same xid.
         let source = if learner.match_proposal(&record.header) { Source::Queued } else { Source::Elsewhere };
         self.proposer.follow(zxid);
+        // Nothing is applied while a hold waits for a leader, so proposals accumulate in memory.
+        // `postpone_commit` abandons the hold if they grow too large.
         if let Some(hold) = &mut self.hold {
             hold.count_received(proposal.bytes.len() + size_of::<Pending>());
         }
@@ -164,29 +189,32 @@ impl Node {
         Ok(())
     }
 
-    /// The leader has answered the oldest sync. Its client gets the reply when everything that was committed before
-    /// this answer is applied.
+    /// Handles the leader's response to the oldest forwarded sync. The client gets its reply once every
+    /// transaction that was committed before this response has been applied.
     pub fn synced(&mut self, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         if let Some(learner) = cx.role.learner_mut() {
+            // The leader sends the response after the commits that the sync must reflect, and the link
+            // preserves order. The current committed zxid therefore covers all of them.
             learner.sync_answered(applier.committed());
             applier.answer_syncs(&mut cx);
         }
     }
 
-    /// The leader has answered whether a client may resume its session here.
+    /// Handles the leader's decision on whether a client may resume its session on this server.
     pub fn revalidated(&mut self, answer: Revalidation, now: Now) {
         let committed = self.applier.committed();
         connect::revalidated(&mut self.parts(now).cx, answer, committed);
     }
 
-    /// The sessions that were heard from since the last call, for the answer to the leader's ping.
+    /// Returns the global sessions that have been active since the last call. The learner sends them in its
+    /// response to the leader's ping.
     pub fn touches(&mut self, now: Now) -> Vec<Touch> {
         let Some(learner) = self.role.learner_mut() else { return Vec::new() };
         learner.touches(self.sessions.conns(), now.mono)
     }
 
-    /// Appends the messages for the leader since the last call to `into`, in the order in which they must be sent.
+    /// Appends the pending messages for the leader to `into`, in the order in which they must be sent.
     pub fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
         if let Some(learner) = self.role.learner_mut() {
             learner.take_to_leader(into);

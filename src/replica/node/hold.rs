@@ -1,4 +1,5 @@
-//! Keeps clients connected from the end of one role until the next one serves.
+//! Keeps clients connected through a leader election. The period from the end of one role until the next role
+//! serves clients is called a *hold*.
 //!
 //! ```text
 //! leading or following --hold--> Waiting --release--> CatchingUp --lead or serve--> serving again
@@ -6,20 +7,23 @@
 //!                                   +--------hold----------+
 //! ```
 //!
-//! A holding node has the state of a learner that does not serve, whatever its last role was and its next one will be.
-//! The requests that were in flight wait in the queues of their sessions, and transactions are matched to them by
-//! session and xid as usual. It makes no difference whether a transaction was in the log already or arrives while the
-//! member synchronizes with its next leader.
+//! During a hold the node has the state of a learner that is not serving, regardless of its previous and next
+//! role. The requests that were in flight wait in per-session queues, and transactions are matched to them by
+//! session and xid, as on any learner. This works both for transactions that were already in the log and for
+//! those that arrive while the member synchronizes with its next leader. When the hold ends, the requests
+//! that have no transaction are resubmitted.
 //!
 //! # Invariants
 //!
-//! * The tree shows only transactions that are known to be committed. The rest of the log stays in the pipeline, where
-//!   a truncation can still remove it. So no client sees an event or a result of a transaction that is lost.
-//! * A write is submitted again only under the leader of a later epoch, and only if that leader's history lacks it.
-//!   Only the old leader could have proposed it, and the history of the old epoch is final once a later leader is
-//!   established. So no write is applied twice.
-//! * The requests of a connection are submitted again in their original order, before any that arrived meanwhile.
-//! * A connection is closed if the node cannot be sure what became of one of its requests.
+//! * The tree contains only transactions that are known to be committed. The rest of the log stays in the
+//!   pipeline, where the next leader can still truncate it. A client therefore never sees a watch event or a
+//!   reply for a transaction that is later lost.
+//! * A write is resubmitted only to the leader of a later epoch, and only if it is missing from that leader's
+//!   history. Only the old leader could have proposed the write, and the history of the old epoch is final
+//!   once a later leader is established. A write is therefore never applied twice.
+//! * The requests of a connection are resubmitted in their original order, before any requests that arrived
+//!   during the hold.
+//! * A connection is closed if the node cannot determine the outcome of one of its requests.
 
 use super::hold_state::{Hold, Stage};
 use super::{Node, Parts};
@@ -39,19 +43,20 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-const TOOK_TOO_LONG: &str = "no leader was found in time; the client must try another server";
+const TOOK_TOO_LONG: &str = "no leader was elected in time; the client must try another server";
 
-/// Beginning a hold.
+/// Starting a hold.
 impl Node {
-    /// Whether the node keeps the connections of a role that has ended.
+    /// Returns whether the node is between two roles and is keeping its client connections open.
     pub fn is_holding(&self) -> bool {
         self.hold.is_some()
     }
 
-    /// Ends a role that served clients in `epoch`, and keeps their connections for at most `longest`.
+    /// Ends a role that served clients in `epoch`, and keeps their connections open for at most `longest`.
     ///
-    /// The leader of that epoch must have recorded every session that moved ([`session::moves`]). Without a connection
-    /// to keep, this is the same as [`Node::look`].
+    /// The caller must ensure that the leader of that epoch logged every session move ([`session::moves`]),
+    /// which a ZooKeeper leader does not. If there is no connection to keep, this is the same as
+    /// [`Node::start_looking`].
     pub fn hold(&mut self, epoch: u32, longest: Duration, now: Now) {
         assert!(!self.is_holding(), "a role has served clients during a hold");
         let deadlines = self.deadlines(longest, now.mono);
@@ -59,12 +64,15 @@ impl Node {
             return self.look(now);
         }
         self.note(&Event::Hold(HoldEvent::Begins { connections: deadlines.len() }));
+        // From here on, the connection threads pass reads and pings to the core instead of answering them.
         self.shared.set_holding(true);
         let history_end = self.applier.committed();
         let arrivals = Vec::new();
         self.hold =
             Some(Hold { stage: Stage::Waiting, epoch, history_end, received_bytes: 0, deadlines, arrivals });
 
+        // A former learner keeps its session queues. A former leader has its clients' requests in the
+        // pipeline, and moves them to new session queues so that both cases are handled alike from here on.
         let mut learner = match self.end_role(now) {
             RoleState::Learning(learner) => learner,
             _ => Box::new(LearnerState::new(now.mono)),
@@ -74,40 +82,53 @@ impl Node {
         self.role = RoleState::Learning(learner);
 
         let mut parts = self.parts(now);
-        session::disconnect_unestablished(&mut parts.cx, "this server has lost its leader or its followers");
+        session::disconnect_unestablished(&mut parts.cx, "this server has lost contact with its leader or with a quorum of followers");
+        // A partly admitted request was never proposed. It arrived before the deferred inputs, so it must
+        // enter the hold before them.
         if let Some(request) = parts.admitter.suspend_open(&mut parts.cx) {
             parts.route(Deferred::Client(Input::Request(request)));
         }
+        // During a hold, routing a request only appends it to the hold's list, so this needs no budget.
         parts.route_deferred(Budget::UNLIMITED);
     }
 
-    /// The attempt to take a role has failed, and the hold continues until the next one.
+    /// Continues the hold after an attempt to lead or follow has failed. The node waits for the next
+    /// established leader.
     pub fn keep_holding(&mut self) {
         if let Some(hold) = &mut self.hold {
             hold.stage = Stage::Waiting;
+            // The failed role may have paused the applier for a snapshot that will never be sent.
             self.applier.stop_at(None);
         }
     }
 
+    /// Returns each established connection with the time at which the hold must close it, latest deadline
+    /// first. An empty result means that there is nothing to hold.
     fn deadlines(&self, longest: Duration, now: Instant) -> Vec<(Instant, Arc<Conn>)> {
         if longest.is_zero() || mutant::on("connections-end-with-role") {
             return Vec::new();
         }
+        // A held client gets no replies, not even to pings. Hold it for only a fraction of its session
+        // timeout, so that it still has time to reach another server before the session expires.
         let deadline = |conn: &Arc<Conn>| {
             let timeout = Duration::from_millis(conn.session()?.timeout_ms().into());
             Some((now + longest.min(timeout / HOLD_SHARE_OF_TIMEOUT), conn.clone()))
         };
         let established = self.sessions.conns().filter(|conn| conn.phase() == Phase::Established);
         let mut deadlines: Vec<_> = established.filter_map(deadline).collect();
+        // In descending order, overdue connections can be split off the end. The connection id breaks ties so
+        // that the order is deterministic.
         deadlines.sort_unstable_by_key(|(at, conn)| std::cmp::Reverse((*at, conn.id)));
         deadlines
     }
 }
 
-/// Following the history during a hold.
+/// Tracking the transaction history during a hold.
 impl Node {
-    /// Takes the place of [`Node::fast_forward`] during a hold: applies what is known to be committed, and discards the
-    /// transactions that did not reach the log. Returns false if it has to be called again.
+    /// Reconciles the node with its log before an election, like [`Node::fast_forward`] but during a hold.
+    ///
+    /// Applies only the transactions that are known to be committed, and discards those after `last`, which
+    /// never reached the log. Returns false if work remains and the caller must call it again.
     pub fn settle_hold(&mut self, last: &Durable<Zxid>, now: Now) -> bool {
         self.catch_up(now);
         if self.is_behind() {
@@ -117,20 +138,27 @@ impl Node {
         true
     }
 
-    /// The last transaction in the tree, or during a hold in the pipeline.
+    /// Returns the zxid of the last transaction in the pipeline, or of the last one in the tree if there is
+    /// none. Between two roles, the pipeline has transactions only during a hold.
     pub fn history_end(&self) -> Zxid {
         self.applier.pipeline().last_zxid().unwrap_or_else(|| self.shared.store().tree.last_zxid())
     }
 
-    /// The log was truncated after `last`. Returns false if the tree is past that point, so that it must be replaced.
+    /// Drops the transactions after `last` from the pipeline, after the leader has truncated the log there.
+    /// Returns false if the node cannot continue with its current tree, in which case the caller must replace
+    /// the tree.
     pub(super) fn truncate_held(&mut self, last: Zxid) -> bool {
         if !self.is_holding() || self.is_behind() || self.divergence().is_some() {
             return false;
         }
         self.cut_history(last);
+        // The history does not end at `last` if, for example, a truncated transaction was already applied to
+        // the tree. That cannot be undone.
         self.history_end() == last
     }
 
+    /// Discards the unapplied transactions after `last`. Their requests stay in the session queues and wait
+    /// for a proposal again.
     fn cut_history(&mut self, last: Zxid) {
         let learner = self.role.learner_mut().expect("a holding node has the state of a learner");
         self.applier.discard_after(&self.shared, last, learner);
@@ -141,20 +169,25 @@ impl Node {
         }
     }
 
-    /// Notes a commit without applying it, if the node is waiting for a leader. Returns false if it is not.
+    /// Records a commit without applying it if a hold is still waiting for an established leader. Returns
+    /// false if the caller should apply the commit as usual.
     ///
-    /// A leader sends its whole history as committed while it synchronizes its followers. But if it fails before a
-    /// quorum has acknowledged NEWLEADER, the next leader may lack the end of that history.
+    /// While a leader synchronizes its followers, it sends its whole history as committed. But if that leader
+    /// fails before a quorum has acknowledged NEWLEADER, the next leader may not have the end of that
+    /// history.
     pub(super) fn postpone_commit(&mut self, upto: Zxid, now: Now) -> bool {
         let Some(hold) = self.hold.as_mut().filter(|hold| hold.stage == Stage::Waiting) else { return false };
         hold.history_end = hold.history_end.max(upto);
+        // Postponed transactions stay in memory. If this member has missed too much, give up the connections
+        // so that the transactions can be applied and freed.
         if hold.received_bytes > HELD_HISTORY_BYTES {
-            self.abandon_hold("this server is too far behind its new leader", now);
+            self.abandon_hold("this server is too far behind its new leader to keep connections open while it catches up", now);
         }
         !mutant::on("hold-applies-unconfirmed")
     }
 
-    /// A leader is established, so the history is committed. The next role can serve when the node has applied it.
+    /// Commits the postponed history, now that a leader is established. The next role can serve clients once
+    /// the node has applied that history.
     pub fn release_hold(&mut self, now: Now) {
         let Some(hold) = &mut self.hold else { return };
         hold.stage = Stage::CatchingUp;
@@ -162,24 +195,29 @@ impl Node {
         self.commit(upto, now);
     }
 
-    /// Whether the history that [`Node::release_hold`] committed is applied.
+    /// Returns whether the history that [`Node::release_hold`] committed has been applied.
     pub fn has_caught_up(&self) -> bool {
+        // On a busy ensemble new commits keep arriving, so the node may never be idle. It is enough that the
+        // node has reached the end of the held history.
         !self.is_behind() || self.hold.as_ref().is_none_or(|hold| self.applier.last() >= hold.history_end)
     }
 }
 
-/// Ending a hold without a role.
+/// Ending a hold by closing the connections.
 impl Node {
-    /// When [`Node::close_overdue`] has to be called.
+    /// Returns the time at which [`Node::close_overdue`] must be called next, or `None` if no connection is
+    /// held.
     pub fn hold_deadline(&self) -> Option<Instant> {
         self.hold.as_ref()?.deadlines.last().map(|(at, _)| *at)
     }
 
-    /// Closes the connections that have been held for as long as their sessions allow. Their clients then have most of
-    /// the timeout left to find a member that has a leader.
+    /// Closes the connections whose hold deadline has passed. Their clients still have most of their session
+    /// timeout left to find a member that has a leader.
     pub fn close_overdue(&mut self, now: Now) {
         let Some(hold) = &mut self.hold else { return };
+        // The deadlines are sorted latest first, so the overdue connections are at the end.
         let first_overdue = hold.deadlines.partition_point(|(at, _)| *at > now.mono);
+        // If every remaining connection is overdue, also release the queued requests and the watches.
         if first_overdue == 0 && !hold.deadlines.is_empty() {
             return self.close_held(TOOK_TOO_LONG, now);
         }
@@ -187,16 +225,18 @@ impl Node {
         self.drop_held(overdue.iter().map(|(_, conn)| conn), TOOK_TOO_LONG);
     }
 
-    /// Closes all connections, and applies the history without waiting for a leader to confirm it. The node is then
-    /// like a learner that is being synchronized.
+    /// Closes all held connections and ends the hold. The postponed history is applied without waiting for an
+    /// established leader, as on any learner that is being synchronized.
     pub fn abandon_hold(&mut self, why: &'static str, now: Now) {
         self.close_held(why, now);
+        // With no client left, nobody can observe a transaction that a later leader truncates.
         if let Some(hold) = self.hold.take() {
             self.commit(hold.history_end, now);
         }
     }
 
-    /// Closes all connections and gives up their requests. The transactions stay in the pipeline.
+    /// Closes all held connections and abandons their requests. The hold itself continues, and its
+    /// transactions stay in the pipeline.
     pub(super) fn close_held(&mut self, why: &'static str, now: Now) {
         let Some(hold) = &mut self.hold else { return };
         let deadlines = std::mem::take(&mut hold.deadlines);
@@ -208,6 +248,7 @@ impl Node {
         self.shared.set_holding(false);
     }
 
+    /// Closes those of `conns` that are still open, and reports how many there were in one event.
     fn drop_held<'c>(&mut self, conns: impl IntoIterator<Item = &'c Arc<Conn>>, why: &'static str) {
         let mut connections = 0;
         for conn in conns.into_iter().filter(|conn| conn.phase() != Phase::Closed) {
@@ -220,23 +261,28 @@ impl Node {
     }
 }
 
-/// The clients of a hold that has ended, before the new role has taken them over.
+/// The connections and requests of a hold that has just ended, on their way to the new role.
 pub(super) struct HeldClients {
     conns: Vec<Arc<Conn>>,
-    /// The requests to submit, in order for each connection.
+    /// The requests to submit. The requests of each connection are in their original order.
     requests: Vec<Request>,
 }
 
-/// Ending a hold with a new role.
+/// Ending a hold by handing the connections to a new role.
 impl Node {
-    /// Ends the hold, if there is one, for a role in `epoch`. [`Node::resume`] must follow once that role has begun.
+    /// Ends the hold, if there is one, because a role in `epoch` is about to serve. The caller must pass the
+    /// result to [`Node::resume`] once that role has started.
     pub(super) fn take_held(&mut self, epoch: u32) -> Option<HeldClients> {
         let hold = self.hold.take()?;
         assert_eq!(hold.stage, Stage::CatchingUp, "a role would serve without the history of its leader");
         let learner = self.role.learner_mut().expect("a holding node has the state of a learner");
+        // A write with a matching proposal is answered when that proposal is applied. The remaining requests
+        // have no transaction in the history that this node has received.
         let unanswered = learner.take_unproposed();
 
-        // In the same epoch a write may still be on its way to the leader, or in the leader's queue.
+        // If the member has returned to the same leader, a write may still be on its way there or in the
+        // leader's queue. Resubmitting it could apply it twice, so its connection is closed instead. In a
+        // later epoch this cannot happen, because the history of the old epoch is final.
         if epoch <= hold.epoch && !mutant::on("resubmitted-in-same-epoch") {
             let writers = unanswered.iter().filter_map(Waiting::writer);
             self.drop_held(writers, "it is not known whether the leader has received its write");
@@ -244,14 +290,17 @@ impl Node {
         let conns: Vec<_> = hold.deadlines.into_iter().rev().map(|(_, conn)| conn).collect();
         self.check_sessions(&conns, &unanswered);
 
+        // The requests of connections that were just closed stay in this list. Routing drops them later.
         let mut requests = Vec::with_capacity(unanswered.len() + hold.arrivals.len());
         for entry in unanswered {
             match entry.into_request() {
                 Ok(request) => requests.push(request),
+                // A request to create a session is never resubmitted, so it is no longer in flight.
                 Err(Some(conn)) => self.wakeups.finish_flight(&self.shared, &conn),
                 Err(None) => {}
             }
         }
+        // The requests that arrived during the hold go last, which preserves each client's request order.
         if mutant::on("arrivals-before-resubmitted") {
             requests.splice(..0, hold.arrivals);
         } else {
@@ -260,8 +309,9 @@ impl Node {
         Some(HeldClients { conns, requests })
     }
 
-    /// Closes the connections whose sessions were being changed by a transaction that is not in the history: a local
-    /// session that was becoming global, or a session that this member, as the leader, had decided to expire.
+    /// Closes the connections whose session was being changed by a transaction that did not survive the
+    /// election. This affects a local session that was being upgraded to a global one, and a session that
+    /// this member had decided to expire while it was the leader.
     fn check_sessions(&mut self, conns: &[Arc<Conn>], unanswered: &[Waiting]) {
         let closes = unanswered
             .iter()
@@ -272,24 +322,29 @@ impl Node {
         for conn in conns {
             let Some(session) = conn.session() else { continue };
             if closing.contains(&conn.id) {
-                // The requests before the close are valid. Submitting the close marks the session again.
+                // The client's own `closeSession` will be resubmitted. Clear the closing flag, or the
+                // requests that precede the close would be refused. Submitting the close sets the flag again.
                 session.cancel_closing();
             }
+            // If the session is still marked as closing, its close never became part of the history. If it is
+            // marked as global but is missing from the store, the transaction for its upgrade was lost.
             if session.is_closing() || !(session.is_local() || store.sessions.contains_key(&session.id.0)) {
                 doubtful.push(conn);
             }
         }
         drop(store);
-        self.drop_held(doubtful, "its session was changing when the leader was lost");
+        self.drop_held(doubtful, "its session was being upgraded or closed when the leader was lost");
     }
 
-    /// Gives the held clients to the role that has just begun.
+    /// Hands the held connections and their requests to the role that has just started.
     pub(super) fn resume(&mut self, clients: HeldClients, now: Now) {
         let HeldClients { mut conns, requests } = clients;
         conns.retain(|conn| conn.phase() == Phase::Established);
         let is_leader = self.role.leader().is_some();
         let mut tracker = self.shared.sessions.lock();
         for session in conns.iter().filter_map(|conn| conn.session()) {
+            // The previous role's tracker is gone. A leader tracks the timeouts of all sessions, while a
+            // learner tracks only those of its own local sessions.
             if is_leader || session.is_local() {
                 tracker.adopt(session, now.mono);
             }
@@ -298,6 +353,8 @@ impl Node {
         self.note(&Event::Hold(HoldEvent::Resumes { connections: conns.len(), requests: requests.len() }));
         self.shared.set_holding(false);
         let Parts { cx, admitter, .. } = self.parts(now);
+        // Defer the requests instead of routing them now. There may be many, and the admission task processes
+        // them within its budget. New requests queue up after them.
         for request in requests {
             admitter.defer(&cx, Deferred::Client(Input::Request(request)));
         }

@@ -1,4 +1,4 @@
-//! What a node remembers while it [holds](super::hold) its clients between two roles.
+//! The state that a node keeps while it [holds](super::hold) its client connections between two roles.
 
 use crate::replica::conn::Conn;
 use crate::replica::request::Request;
@@ -7,29 +7,32 @@ use std::sync::Arc;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Stage {
-    /// No leader has confirmed the history yet, so nothing new is applied.
+    /// No leader has been established yet, so new commits are recorded but not applied.
     Waiting,
-    /// A leader is established, and its history is being applied with notifications and replies.
+    /// A leader is established, and the node is applying its history. Clients get the usual watch events and
+    /// replies.
     CatchingUp,
 }
 
-/// The state of a node between two roles, while it keeps its clients.
+/// The state of a hold in progress.
 #[derive(Debug)]
 pub(super) struct Hold {
     pub stage: Stage,
-    /// The epoch in which the requests in flight were submitted.
+    /// The epoch of the role that has ended, in which the requests in flight were submitted.
     pub epoch: u32,
-    /// The end of the history that is committed as soon as the next leader is established.
+    /// The zxid up to which the history counts as committed as soon as the next leader is established.
     pub history_end: Zxid,
-    /// The size of the transactions that have arrived since the hold began.
+    /// The approximate memory used by the proposals that have arrived since the hold began, in bytes.
     pub received_bytes: usize,
-    /// When each connection has to be closed, the latest first.
+    /// The held connections, each with the time at which it must be closed. Sorted with the latest deadline
+    /// first.
     pub deadlines: Vec<(Instant, Arc<Conn>)>,
-    /// Requests that were never submitted, oldest first.
+    /// Requests that have not been submitted to any leader yet, oldest first.
     pub arrivals: Vec<Request>,
 }
 
 impl Hold {
+    /// Queues a request until the hold ends.
     pub fn keep(&mut self, request: Request) {
         self.arrivals.push(request);
     }

@@ -1,10 +1,11 @@
-//! Changes of role, and replacing the database.
+//! Role changes of a node, and replacement of its database.
 //!
 //! # Invariants
 //!
-//! * Between two roles a node serves no client. Either it is holding its connections ([`super::hold`]), or it is looking:
-//!   it has closed them, and [`Node::fast_forward`] takes its tree to exactly what is durable in its log.
-//! * A local session outlives a role only if its connection is held.
+//! * A node serves no client between two roles. It is either holding its connections ([`super::hold`]) or
+//!   looking. A looking node has closed its connections, and [`Node::fast_forward`] brings its tree to
+//!   exactly the state that is durable in its log.
+//! * A local session survives the end of a role only if its connection is held.
 
 use super::{Node, Parts, prepare_standalone};
 use crate::disk::Durable;
@@ -18,27 +19,31 @@ use crate::session::Tracker;
 use crate::tree::CONFIG_PATH;
 use crate::types::{Now, SessionId, Zxid};
 
-/// Why a leader has to step down although it has a quorum.
+/// The reason why a leader must step down even though it still has a quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CannotPropose {
-    #[error("its tree differs from its own digests")]
+    #[error("the leader's tree does not match the digests in its own transactions")]
     Diverged,
-    #[error("the zxid counter of its epoch is used up; a new epoch begins")]
+    #[error("the zxid counter of this epoch is exhausted, so a new epoch must begin")]
     EpochExhausted,
 }
 
 impl Node {
-    /// Begins to lead `epoch`, after a quorum has acknowledged this node's history. Clients are served at once.
+    /// Starts to lead `epoch`, after a quorum has acknowledged this node's history. The node serves clients
+    /// immediately.
     ///
-    /// Every session gets a full timeout, because its client had no server to talk to. The exception is a session that
-    /// this node already knew to be silent when it led the previous epoch ([`crate::session::Silence`]). Ephemerals
-    /// without a session are deleted by transactions, so that every member agrees.
+    /// Every session gets a full timeout, because its client had no server to talk to during the election.
+    /// The exception is a session that this node already knew to be inactive when it led the previous epoch
+    /// ([`crate::session::Silence`]).
     pub fn lead(&mut self, epoch: u32, now: Now) {
         let held = self.take_held(epoch);
         if held.is_none() {
             self.begin_role(now);
         }
+        // The counter 0 marks the start of the epoch. The first proposal gets the counter 1.
         let first = Zxid::new(epoch, 0);
+        // What this node knew about inactive sessions is valid only for the directly following epoch.
+        // Otherwise another leader may have heard from their clients in between.
         let silence = self.silence.take_if(|silence| silence.is_before(epoch));
         self.forget_silence();
         let store = self.shared.store();
@@ -46,7 +51,11 @@ impl Node {
         self.shared.sessions.lock().inherit(store.sessions.clone(), silence, now.mono);
         self.proposer.restart(&store.tree, first);
         self.applier.restart(first);
+        // A leader's tree is complete even if it came from a fuzzy snapshot, so digests are checked from here
+        // on.
         self.applier.digests_mut().exact(first);
+        // Ephemerals whose session no longer exists are deleted by proposing a close of that session.
+        // Deleting them directly would change only this member's tree.
         self.expiry.close_sessions(store.orphans().into_iter().map(SessionId));
         self.role = RoleState::Leading(Box::new(LeaderState::new(epoch)));
         drop(store);
@@ -55,25 +64,32 @@ impl Node {
         }
     }
 
-    /// Begins to take proposals and commits from a leader. Clients are served after [`Node::serve`].
+    /// Starts to accept proposals and commits from a leader. The node serves clients only after
+    /// [`Node::serve`].
     pub fn learn(&mut self, now: Now) {
+        // A node that is holding connections already has the state of a learner. Resetting that state would
+        // lose the requests in flight.
         if self.hold_deadline().is_some() {
             return;
         }
+        // A hold whose connections have all been closed has no reason left to delay commits.
         if self.is_holding() {
-            return self.abandon_hold("no connection is left", now);
+            return self.abandon_hold("no held connections remain", now);
         }
         self.begin_role(now);
         self.role = RoleState::Learning(Box::new(LearnerState::new(now.mono)));
     }
 
-    /// The leader of `epoch` has declared this learner up to date.
+    /// Starts to serve clients, after the leader of `epoch` has declared this learner up to date.
     pub fn serve(&mut self, epoch: u32, now: Now) {
         let held = self.take_held(epoch);
         let Some(learner) = self.role.learner_mut() else { return };
         learner.serve(epoch);
-        // Another leader may have heard from the silent sessions since.
+        // This member has now followed another leader, which may have heard from the sessions that were
+        // inactive.
         self.forget_silence();
+        // A snapshot from the leader may be fuzzy up to this zxid. Digests are checked for the transactions
+        // after it.
         let committed = self.applier.committed();
         self.applier.digests_mut().exact(committed);
         if let Some(held) = held {
@@ -81,43 +97,51 @@ impl Node {
         }
     }
 
-    /// Begins to serve reads without a leader, to clients that accept it (`ReadOnlyZooKeeperServer`).
+    /// Starts to serve reads without a leader, to clients that accept read-only mode
+    /// (`ReadOnlyZooKeeperServer`).
     pub fn read_only(&mut self, now: Now) {
         if self.is_holding() {
-            self.abandon_hold("this server only reads until it has a leader again", now);
+            self.abandon_hold("this server is switching to read-only mode until it has a leader again", now);
+            // Apply the whole history first, because `begin_role` discards every unapplied transaction.
             self.finish(now);
         }
         self.begin_role(now);
         self.role = RoleState::ReadOnly;
     }
 
-    /// Ends the role and closes every connection. Unapplied transactions are kept for [`Node::fast_forward`].
+    /// Ends the current role or hold and closes every connection, as ZooKeeper does when it enters the
+    /// LOOKING state. Unapplied transactions stay in the pipeline for [`Node::fast_forward`].
     pub fn look(&mut self, now: Now) {
-        let why = "this server has lost its leader or its followers";
+        let why = "this server has lost contact with its leader or with a quorum of followers";
         self.close_held(why, now);
         self.hold = None;
         self.stop_serving(why, now);
         self.end_role(now);
-        // The waiting inputs now find a node without a role, which refuses them.
+        // Drain the deferred inputs. The node has no role now, so routing refuses each of them.
         let mut parts = self.parts(now);
         parts.admitter.abandon_open(&mut parts.cx);
         parts.route_deferred(Budget::UNLIMITED);
     }
 
-    /// Like [`Node::look`], but leaves a hold as it is. This ends read-only mode during an election.
+    /// Like [`Node::start_looking`], but does nothing during a hold. The member uses this to leave read-only
+    /// mode during an election.
     pub fn look_unless_holding(&mut self, now: Now) {
         if !self.is_holding() {
             self.look(now);
         }
     }
 
-    /// Stops proposing and expiring, and returns the state of the role.
+    /// Stops proposing transactions and expiring sessions, and returns the state of the role that has ended.
     pub(super) fn end_role(&mut self, now: Now) -> RoleState {
+        // Proposals that the I/O layer has not collected yet must not be logged or sent after the role has
+        // ended.
         self.proposer.forget_appends();
         self.applier.stop_at(None);
         self.expiry = Expiry::new(&self.shared, now.mono);
         let empty = Tracker::new(self.shared.config.tick, now.mono);
         let sessions = std::mem::replace(&mut *self.shared.sessions.lock(), empty);
+        // A leader keeps its tracker in case it is elected again. Any other tracker is passed to `discard`,
+        // because freeing a large one here would delay the election.
         if let Some(leader) = self.role.leader() {
             self.silence = Some(leader.silence(sessions));
         } else {
@@ -126,8 +150,10 @@ impl Node {
         std::mem::replace(&mut self.role, RoleState::Looking)
     }
 
-    /// Between two roles, after the log has completed all its writes: applies the transactions up to `last` and discards
-    /// the rest. The tree is then what a restart would recover. Returns false if it has to be called again.
+    /// Applies the transactions up to `last`, the end of the log, and discards the rest. The tree then equals
+    /// what a restart would recover. Returns false if work remains and the caller must call it again.
+    ///
+    /// The node must be looking, and the log must have completed all its writes.
     pub fn fast_forward(&mut self, last: &Durable<Zxid>) -> bool {
         assert!(self.role.is_looking(), "a node that serves would show uncommitted transactions");
         let is_done = self.applier.fast_forward(&self.shared, &mut self.meter, last);
@@ -137,13 +163,15 @@ impl Node {
         is_done
     }
 
-    /// Replaces the database with a snapshot from the leader, or with what is on disk after the log was truncated. A
-    /// learner stays a learner, and serves no client until [`Node::serve`].
+    /// Replaces the database with a snapshot from the leader, or with the state that was reloaded from disk
+    /// after the log was truncated. A learner stays a learner, and serves no client until [`Node::serve`].
     ///
-    /// A holding node keeps its own tree and its clients if the truncation has removed nothing that it has applied. A
-    /// hold must be abandoned before a snapshot is installed.
+    /// During a hold, the node keeps its own tree and its connections if the truncation removed nothing that
+    /// it had already applied. The caller must abandon a hold before it installs a snapshot.
     pub fn replace(&mut self, recovered: Recovered, now: Now) {
         if self.truncate_held(recovered.tree.last_zxid()) {
+            // The current tree and pipeline already end at the truncation point, so the reloaded copy is not
+            // needed.
             return self.shared.discard(recovered.tree.node_count(), recovered);
         }
         let was_learner = self.role.learner().is_some();
@@ -152,16 +180,17 @@ impl Node {
             self.learn(now);
         }
         self.install(Store { tree: recovered.tree, sessions: recovered.sessions });
+        // The new tree may be fuzzy. Digest checks are suspended until the next role serves.
         self.applier.digests_mut().replaced();
     }
 
-    /// Replaces the database of a standalone server with a restored one that is already on disk. Every connection is
-    /// closed, and the sessions are treated as at a start.
+    /// Replaces the database of a standalone server with a restored one that is already on disk. Every
+    /// connection is closed, and the restored sessions get a full timeout, as they do at startup.
     pub fn restored(&mut self, recovered: Recovered, now: Now) {
-        assert!(self.role.is_standalone(), "members take their state from their leader");
+        assert!(self.role.is_standalone(), "only a standalone server can be restored, because members get their state from the leader");
         assert!(
             !self.is_behind() && !self.is_admitting(),
-            "a database is replaced when nothing is in flight"
+            "the database cannot be replaced while requests are in flight"
         );
         self.stop_serving("the database was restored from a snapshot", now);
         let (store, tracker) = prepare_standalone(&self.shared.config, recovered, now);
@@ -171,26 +200,32 @@ impl Node {
         self.install(store);
     }
 
-    /// Writes the configuration into its znode, unless a transaction has written a newer one. As in
-    /// `initConfigInZKDatabase`, each member does this for itself, outside the log.
+    /// Writes the ensemble configuration to `/zookeeper/config`, unless a transaction has already written a
+    /// newer one. As in ZooKeeper's `initConfigInZKDatabase`, each member does this on its own, without a
+    /// transaction.
     pub fn install_config(&mut self, text: &str, version: Zxid) {
         let mut store = self.shared.store_mut();
         let is_queued = (self.is_behind() && version <= self.applier.committed())
             || (self.is_holding() && version <= self.proposer.last());
         if is_queued && version > store.tree.last_zxid() {
-            // The reconfiguration is committed, and its own transaction is about to write the znode.
+            // The reconfiguration's own transaction is still in the pipeline, and writes the znode when it is
+            // applied. Writing it now would show the new configuration before the transactions that precede
+            // it.
             return;
         }
         let Some(node) = store.tree.get(CONFIG_PATH) else {
             return store.tree.install_config(text.as_bytes(), version, 0);
         };
         let stat = node.persisted();
+        // The version of a configuration is the zxid that created it, so a greater `mzxid` means that the
+        // znode is newer.
         if node.data() != Some(text.as_bytes()) && stat.mzxid <= version.0 {
             store.tree.install_config(text.as_bytes(), version, stat.mtime);
         }
     }
 
-    /// Why this leader must step down, if it must.
+    /// Returns the reason why this leader must step down, or `None` if it can continue or the node is not
+    /// leading.
     pub fn step_down(&self) -> Option<CannotPropose> {
         let leader = self.role.leader()?;
         if self.divergence().is_some() {
@@ -202,25 +237,30 @@ impl Node {
         }
     }
 
-    /// Clears whatever the previous role has left.
+    /// Prepares for a new role by closing all connections and discarding the unapplied transactions of the
+    /// previous one.
     fn begin_role(&mut self, now: Now) {
-        assert!(!self.role.is_standalone(), "a standalone server has no other role");
+        assert!(!self.role.is_standalone(), "a standalone server cannot change its role");
         self.look(now);
         self.applier.discard_unapplied(&self.shared, &mut self.meter);
     }
 
+    /// Closes every connection and abandons all requests in flight. Their transactions stay in the pipeline.
     pub(super) fn stop_serving(&mut self, why: &'static str, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         applier.stop_serving(&mut cx, why);
     }
 
+    /// Replaces the store, and continues proposing and applying after its last zxid.
     fn install(&mut self, store: Store) {
         self.proposer.restart(&store.tree, store.tree.last_zxid());
         self.applier.restart(store.tree.last_zxid());
         let previous = std::mem::replace(&mut *self.shared.store_mut(), store);
+        // Freeing a large tree takes seconds, so that is left to another thread.
         self.shared.discard(previous.tree.node_count(), previous);
     }
 
+    /// Drops what this node knew about inactive sessions when it last stopped leading.
     fn forget_silence(&mut self) {
         if let Some(silence) = self.silence.take() {
             self.shared.discard(silence.sessions(), silence);

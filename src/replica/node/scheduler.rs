@@ -1,10 +1,12 @@
-//! Decides which unfinished work runs next, and is the only place that answers "is work left?".
+//! Schedules the node's unfinished work.
 //!
-//! A turn ([`Node::handle_timeout`]) gives every [`Task`] one step within its share. Between two turns the I/O layer
-//! handles messages and sends what is ready. No task's state is cached here: [`Node::due`] asks the owner of the work.
+//! Work that would block the core for too long is split into steps. One *turn* ([`Node::handle_timeout`])
+//! lets every [`Task`] take one step within its budget. Between two turns, the I/O layer delivers messages
+//! and sends the output that is ready. This module is the only place that decides whether work remains. It
+//! caches nothing: [`Node::due`] asks the component that owns each task.
 //!
-//! Two resources can be held across turns, and the tasks that need one of them take it in
-//! [`Rotation`](crate::replica::work::Rotation):
+//! Two resources can be held for several turns. The tasks that compete for one of them take it in
+//! [`Rotation`](crate::replica::work::Rotation), so that none of them starves:
 //!
 //! | resource | held by | needed by |
 //! |---|---|---|
@@ -17,7 +19,7 @@ use crate::replica::work::{AT_ONCE, Budget, Task};
 use crate::types::{Instant, Now, mutant};
 
 impl Node {
-    /// When `task` has to run next; `None` if it has nothing to do until an input arrives.
+    /// Returns when `task` must run next, or `None` if it has nothing to do until another input arrives.
     fn due(&self, task: Task) -> Option<Instant> {
         match task {
             Task::Commits => self.applier.has_commits(&self.role).then_some(AT_ONCE),
@@ -30,9 +32,10 @@ impl Node {
         }
     }
 
-    /// When to call [`Node::handle_timeout`] at the latest.
+    /// Returns the latest time at which [`Node::handle_timeout`] must be called.
     pub fn poll_timeout(&self) -> Instant {
         let mut next = Instant(u64::MAX);
+        // A looking node runs no tasks. The election drives its remaining work through `fast_forward`.
         if self.role.is_looking() {
             return next;
         }
@@ -45,32 +48,37 @@ impl Node {
         next
     }
 
-    /// Whether something is committed or could be answered, but has not been processed. The tree then shows a committed
-    /// state, but maybe not the latest one.
+    /// Returns whether there are committed transactions to apply or queued requests that are ready to be
+    /// answered. In that case the tree shows a committed state, but possibly not the latest one.
     #[inline]
     pub fn is_behind(&self) -> bool {
         self.applier.is_behind(&self.role)
     }
 
-    /// Whether a request is partly admitted, or inputs wait for admission.
+    /// Returns whether a request is partly admitted or inputs are waiting for admission.
     pub fn is_admitting(&self) -> bool {
         self.admitter.has_work()
     }
 
-    /// Takes one turn of all tasks.
+    /// Runs one turn, in which every task can take one step.
     pub fn handle_timeout(&mut self, now: Now) {
         self.catch_up(now);
         self.sessions.sweep_watches(&self.shared);
         let rotation = self.proposers;
         let mut parts = self.parts(now);
+        // A partly admitted request holds the next zxid, so it must finish before any other task can propose.
         parts.admitter.resume(&mut parts.cx, parts.applier);
         if parts.admitter.is_open() {
+            // No session can be closed in this turn. The tracker must still be polled, or it would mistake
+            // the gap for a pause of the server and restart every timeout.
             Expiry::keep_session_clock(&parts.cx);
         } else if mutant::on("expiry-waits-for-idle")
             && (parts.applier.is_behind(parts.cx.role) || parts.admitter.has_work())
         {
             parts.run_proposer(Task::Admission);
         } else {
+            // If a task leaves a request open, the rotation stops there. The following task goes first once
+            // the zxid is free, so a stream of long multis cannot starve expiry, nor the other way round.
             self.proposers = rotation.run(false, |task| {
                 parts.run_proposer(task);
                 parts.admitter.is_open()
@@ -78,7 +86,8 @@ impl Node {
         }
     }
 
-    /// Takes a turn without expiry, for a server that has stopped serving and completes the requests that it has.
+    /// Runs one turn without expiry. A server that has stopped serving uses this to complete the requests
+    /// that it has already accepted.
     pub fn drain_requests(&mut self, now: Now) {
         self.catch_up(now);
         let mut parts = self.parts(now);
@@ -86,7 +95,8 @@ impl Node {
         parts.run_proposer(Task::Admission);
     }
 
-    /// Takes a turn that proposes nothing, for a leader that is handing over.
+    /// Runs one turn that applies commits but proposes nothing, for example on a leader that is handing over
+    /// its leadership.
     pub fn catch_up(&mut self, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         if applier.is_behind(cx.role) {
@@ -95,10 +105,12 @@ impl Node {
         cx.proposer.clean_up();
     }
 
-    /// Applies and answers everything that is left, so that a role can end without leaving a client unanswered.
-    /// The server's limits on outstanding requests bound this work.
+    /// Applies every committed transaction and answers every request that is ready, so that a role can end
+    /// without leaving those clients unanswered. This ignores the step budget, but the server's limits on
+    /// outstanding requests bound the work.
     pub fn finish(&mut self, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
+        // If the applier were still paused for a snapshot, the loop below would never end.
         applier.stop_at(None);
         while applier.is_behind(cx.role) {
             applier.step(&mut cx);
@@ -107,7 +119,7 @@ impl Node {
 }
 
 impl Parts<'_> {
-    /// Takes one step of a task that needs the next zxid.
+    /// Runs one step of a task that needs the next zxid.
     #[inline]
     fn run_proposer(&mut self, task: Task) {
         let budget = self.cx.meter.budget(task);
@@ -123,11 +135,14 @@ impl Parts<'_> {
         }
     }
 
-    /// Handles waiting inputs until the budget is spent or one of them stays open.
+    /// Routes deferred inputs, oldest first, until none is left, the budget is spent, or admission has to
+    /// wait.
     pub(super) fn route_deferred(&mut self, budget: Budget) {
         while !self.cx.meter.is_spent(budget)
             && let Some(input) = self.admitter.pop_deferred(&self.cx)
         {
+            // Charge at least one unit per input, so that the loop is bounded even if the inputs do no other
+            // work.
             self.cx.meter.charge(1);
             self.route(input);
         }

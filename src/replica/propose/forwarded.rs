@@ -1,7 +1,8 @@
 //! Admits the requests that learners forward to their leader.
 //!
-//! A learner waits for the answers in the order of its requests. So every forwarded write ends in exactly one proposal,
-//! and every sync in one answer. A write that cannot be decoded or is refused becomes an error transaction.
+//! A learner expects one result for each forwarded request, in the order in which it sent them. Every
+//! forwarded write therefore produces exactly one proposal, and every forwarded sync exactly one response. A
+//! write that is refused or cannot be decoded becomes an error transaction.
 
 use super::inputs::{Requester, Sender};
 use super::{Admitter, propose};
@@ -21,7 +22,8 @@ use crate::types::Id;
 use crate::zab::leader::SyncOrigin;
 
 impl Admitter {
-    /// Handles a request of a learner's client. Does nothing if this node no longer leads.
+    /// Handles a request that a learner has forwarded for one of its clients. Does nothing if this node is no
+    /// longer the leader.
     pub fn forwarded(
         &mut self,
         cx: &mut Context<'_>,
@@ -34,25 +36,32 @@ impl Admitter {
         let session = request.session;
         let xid = request.cxid;
         let op = match OpCode::from_number(request.op) {
+            // A sync needs no transaction. It is answered after the commit of the last transaction proposed
+            // so far.
             Some(OpCode::Sync) => {
                 return leader.queue_sync(SyncOrigin::Learner(from.link), cx.proposer.last());
             }
             Some(OpCode::CreateSession) => return self.forwarded_session(cx, applier, from, &request),
-            // A close with the xid 0 is the learner's own decision. A client's close is refused like any other write
-            // if that client has since resumed its session elsewhere.
+            // A close with xid 0 comes from the learner itself and is always accepted. A client's close is
+            // accepted only if that client has not resumed its session on another server in the meantime.
             Some(OpCode::CloseSession)
                 if xid == 0 || !leader.is_owned_elsewhere(session, Owner::Learner(from.server)) =>
             {
                 return self.close_session(cx, applier, session, xid, Source::Elsewhere, None);
             }
+            // The session has moved, so this close is refused below like any other stale write.
             Some(op @ OpCode::CloseSession) => Some(op),
+            // Any operation that is not a client write becomes `None`, and is refused as unimplemented.
             op => op.filter(|op| is_client_write(*op)),
         };
-        // A session that is unknown here may be a local session of that learner, which has no owner. But the learner may
-        // also have forwarded the request before it learned that the session has ended.
+        // A session that the tracker does not know may be a local session of that learner, which has no
+        // owner. It may also be a global session that has ended, if the learner forwarded the request before
+        // it saw the close. The list of recently ended sessions distinguishes the two cases.
         let is_known = cx.shared.sessions.lock().get(session).is_some();
         let moved = is_known && !leader.claim(session, Owner::Learner(from.server));
         let has_ended = !is_known && leader.has_ended(session);
+        // The leader never sees this client's connection. Report its identities when it may be creating an
+        // ephemeral, so that the session can be attributed to a user.
         if is_known && matches!(op, Some(OpCode::Create | OpCode::Create2 | OpCode::Multi)) {
             cx.shared.note(&Event::Identified { id: session, identities: &identities });
         }
@@ -64,12 +73,14 @@ impl Admitter {
                 Some(OpCode::CloseSession) => Admitted::Refused(Code::SessionMoved),
                 Some(op) => admission.admit(op, &request.record),
             };
+            // The learner waits for a proposal even if the write is refused, so a refusal becomes an error
+            // transaction.
             admission.logged_anyway(admitted)
         });
         self.finish_forwarded(cx, applier, admitted, sender, moved);
     }
 
-    /// Acts on the result of a step of the admission of a forwarded write.
+    /// Acts on the result of one admission step for a forwarded write.
     pub(super) fn finish_forwarded(
         &mut self,
         cx: &mut Context<'_>,
@@ -82,12 +93,14 @@ impl Admitter {
             Some(Admitted::Txn(record)) => propose(cx, applier, record, Source::Elsewhere, None),
             Some(Admitted::Open(multi)) => self.keep_multi_open(cx, multi, moved, sender),
             Some(Admitted::Refused(_)) => unreachable!("a forwarded write always becomes a transaction"),
-            // The leader is stepping down, which ends the link.
+            // The epoch has no zxid left. The leader is about to step down and close the link, so the learner
+            // will stop waiting for this write.
             None => {}
         }
     }
 
-    /// Creates a session for a learner's client. The request consists of the timeout.
+    /// Creates a session for a learner's client. The body of the request is the negotiated timeout in
+    /// milliseconds.
     fn forwarded_session(
         &mut self,
         cx: &mut Context<'_>,
@@ -101,6 +114,8 @@ impl Admitter {
             Some(timeout) => admission.admit_own(kind::CREATE_SESSION, Txn::CreateSession { timeout }),
             None => admission.failed(Code::MarshallingError),
         });
+        // Track the session before its transaction commits. When a local session is upgraded, the write that
+        // creates the ephemeral follows immediately, and its admission must find the session.
         if let Some(timeout) = timeout {
             cx.shared.sessions.lock().track(request.session, timeout.unsigned_abs(), cx.now.mono);
             if let Some(leader) = cx.role.leader_mut() {
@@ -113,6 +128,7 @@ impl Admitter {
     }
 }
 
+/// Returns whether clients may send `op` as a write on its own. `check` is valid only inside a multi.
 fn is_client_write(op: OpCode) -> bool {
     op.is_ordered() && op != OpCode::Check && rule(op) != Rule::ServerOnly
 }

@@ -1,4 +1,4 @@
-//! The forms in which a request waits for admission, or between two steps of it.
+//! The types that represent a request while it waits for admission, or between two steps of its admission.
 
 use crate::peer::{Forwarded, Touch};
 use crate::replica::admit::{OpenClose, OpenMulti};
@@ -7,20 +7,24 @@ use crate::replica::request::{Request, Source};
 use crate::replica::role::LearnerLink;
 use crate::types::{Id, Instant, SessionId};
 
-/// An input that could make a transaction or move a session.
+/// An input that may create a transaction or move a session, and must therefore be processed in arrival
+/// order.
 pub enum Deferred {
+    /// An input from a connection to this server.
     Client(Input),
+    /// A write or a sync that a learner has forwarded.
     Forwarded { from: LearnerLink, request: Forwarded, auth: Vec<Id> },
+    /// A learner's request to resume a session for one of its clients.
     Revalidation { from: LearnerLink, touch: Touch },
 }
 
-/// A request between two steps of its admission.
+/// A request whose admission has started and needs more steps.
 pub(super) enum OpenRequest {
     Multi { multi: Box<OpenMulti>, moved: bool, sender: Sender },
     Close(PendingClose),
 }
 
-/// Where a multi came from.
+/// The sender of a write: a client of this server, or a client of a learner.
 pub(super) enum Sender {
     Client(Request),
     Learner { session: SessionId, xid: i32, identities: Vec<Id> },
@@ -39,6 +43,7 @@ impl Sender {
     }
 }
 
+/// A session close whose ephemerals are being collected over several steps.
 pub(super) struct PendingClose {
     pub close: OpenClose,
     pub session: SessionId,
@@ -47,18 +52,18 @@ pub(super) struct PendingClose {
     pub received: Option<Instant>,
 }
 
-/// The session and the identities for which a transaction is admitted.
+/// The session, xid and identities on whose behalf a transaction is admitted.
 #[derive(Clone, Copy)]
 pub(super) struct Requester<'a> {
     pub session: SessionId,
     pub xid: i32,
-    /// Whether another server than the one that sent the request owns the session.
+    /// Whether the session is now owned by a different server than the one that received the request.
     pub moved: bool,
     pub identities: &'a [Id],
 }
 
 impl Requester<'_> {
-    /// For transactions that no ACL governs.
+    /// Creates a requester for a transaction that needs no ACL check.
     pub fn without_identity(session: SessionId, xid: i32) -> Requester<'static> {
         Requester { session, xid, moved: false, identities: &[] }
     }

@@ -1,11 +1,17 @@
-//! Turns requests into proposals, on a standalone server or a leader. The checks themselves are in [`super::admit`].
+//! Turns requests into proposals on a standalone server or a leader.
+//!
+//! *Admission* checks a write against the tree and against all earlier writes that are not applied yet, and
+//! builds its transaction. The checks themselves are in [`super::admit`]. This module decides the order of
+//! admission, assigns the zxids, and hands each transaction to the log and to the applier's pipeline. The
+//! client gets its reply when the transaction has been committed and applied.
 //!
 //! # Invariants
 //!
-//! * No other transaction comes between the admission of a transaction and its hand-over to the log, so zxids are
-//!   logged in the order in which they were assigned.
-//! * A leader never uses the last zxid of its epoch's counter. It steps down instead, as `Leader.propose` does, and
-//!   admits nothing more. Its own clients' requests keep their order, and wait for the next leader.
+//! * No other transaction is admitted between the admission of a transaction and its hand-over to the log.
+//!   Transactions are therefore logged in zxid order.
+//! * A leader never uses the last counter value of its epoch. Like ZooKeeper's `Leader.propose`, it steps
+//!   down instead, and it admits nothing in the meantime. The requests of its own clients keep their order
+//!   and wait for the next leader.
 
 mod forwarded;
 mod inputs;
@@ -35,23 +41,28 @@ use inputs::{OpenRequest, Requester, Sender};
 use std::cell::OnceCell;
 use std::collections::VecDeque;
 
-/// Admits requests one at a time, in the order of their arrival.
+/// Admits requests one at a time, in arrival order.
 #[derive(Default)]
 pub struct Admitter {
-    /// The request whose admission takes several steps. It holds the next zxid.
+    /// The request whose admission is in progress and takes several steps. It reserves the next zxid.
     open: Option<OpenRequest>,
-    /// Inputs that wait for their turn.
+    /// Inputs that are waiting for admission, oldest first.
     deferred: VecDeque<Deferred>,
-    /// The permission checks of the request that is being admitted.
+    /// The cached results and the cost of the ACL checks for the request that is being admitted.
     checks: AclChecks,
 }
 
 impl Admitter {
-    /// Handles a request of a client of this server.
+    /// Handles a request from a client that is connected to this server. A write becomes a proposal, and any
+    /// other request is queued in the pipeline so that its reply keeps its place in the order.
     pub fn request(&mut self, cx: &mut Context<'_>, applier: &mut Applier, request: Request) {
         let entry = match (request.op, request.refusal) {
+            // The op code is unknown, or clients may not send it.
             (None, _) => Entry::Refused(request, Code::Unimplemented),
+            // A throttle or a limit has already refused the request.
             (Some(_), Some(code)) => Entry::Refused(request, code),
+            // Reads and syncs need no transaction. A read reaches the core if its connection's thread could
+            // not answer it, usually because an earlier write of that client is still in flight.
             (Some(op), None) if !op.is_ordered() || op == OpCode::Sync => {
                 if is_closing(&request.conn) {
                     Entry::Refused(request, Code::SessionExpired)
@@ -59,15 +70,20 @@ impl Admitter {
                     && cx.shared.config.linearizable_sync
                     && let Some(leader) = cx.role.leader_mut()
                 {
+                    // A deposed leader may not know yet that it has been replaced. The sync therefore waits
+                    // until a quorum has confirmed this leader, as well as for all transactions proposed so
+                    // far.
                     leader.queue_sync(SyncOrigin::Leader, cx.proposer.last());
                     Entry::Sync(request)
                 } else {
                     Entry::Read(request)
                 }
             }
+            // Every remaining request is a write, and a failed disk cannot log it.
             (Some(_), None) if cx.storage == StorageState::Failed => {
                 Entry::Refused(request, Code::SystemError)
             }
+            // A local session is not in the log, so closing it needs no transaction.
             (Some(OpCode::CloseSession), None) if request.has_local_session() => Entry::Read(request),
             (Some(op @ OpCode::CloseSession), None) => {
                 let id = request.conn.session_id();
@@ -81,7 +97,10 @@ impl Admitter {
         applier.answer_in_order(cx, entry);
     }
 
+    /// Admits a write other than `closeSession` from a client of this server.
     fn write(&mut self, cx: &mut Context<'_>, applier: &mut Applier, op: OpCode, request: Request) {
+        // Every member must know the owner of an ephemeral. If this write creates one, the local session is
+        // first made global by a `createSession` transaction that directly precedes the write.
         if request.has_local_session() {
             match local::upgrade_for(cx.shared, op, &request) {
                 Ok(None) => {}
@@ -90,6 +109,9 @@ impl Admitter {
             }
         }
         let session = request.conn.session_id();
+        // If the client has resumed its session on another server, this write was sent before the move and
+        // could be applied after newer ones, so admission refuses it. Ownership does not matter for a closing
+        // session, whose writes are refused as expired.
         let moved = !is_closing(&request.conn)
             && cx.role.leader_mut().is_some_and(|leader| !leader.claim(session, Owner::Here));
         let requester = Requester { session, xid: request.xid, moved, identities: &request.identities };
@@ -97,7 +119,7 @@ impl Admitter {
         self.finish_write(cx, applier, admitted, op, request, moved);
     }
 
-    /// Acts on the result of a step of the admission of a local client's write.
+    /// Acts on the result of one admission step for a write from a client of this server.
     #[inline]
     fn finish_write(
         &mut self,
@@ -109,8 +131,11 @@ impl Admitter {
         moved: bool,
     ) {
         match admitted {
+            // The epoch has no zxid left. Put the request back at the front, so that it keeps its place if
+            // the connection is held for the next leader.
             None => self.deferred.push_front(Deferred::Client(Input::Request(request))),
             Some(Admitted::Open(multi)) => self.keep_multi_open(cx, multi, moved, Sender::Client(request)),
+            // The write was refused without a transaction, but its reply must still follow the earlier ones.
             Some(Admitted::Refused(code)) => applier.answer_in_order(cx, Entry::Refused(request, code)),
             Some(Admitted::Txn(txn)) => {
                 let received = request.received;
@@ -120,7 +145,7 @@ impl Admitter {
         }
     }
 
-    /// Proposes the transaction that creates a session which the tracker already knows.
+    /// Proposes the `createSession` transaction for a session that is already in the tracker.
     pub fn open_session(
         &mut self,
         cx: &mut Context<'_>,
@@ -129,6 +154,8 @@ impl Admitter {
         timeout: i32,
         source: Source,
     ) {
+        // Unlike an ordinary request, a connect request was not counted as in flight by its connection's
+        // thread. Count it here, because sending the reply decrements the count.
         if let Source::Client(origin) = &source {
             cx.shared.begin_flight(&origin.conn, 0);
         }
@@ -137,12 +164,14 @@ impl Admitter {
         });
         match admitted {
             Some(record) => propose(cx, applier, record, source, None),
+            // The epoch has no zxid left. A waiting client is disconnected and can try again.
             None => cx.abandon(source),
         }
     }
 
-    /// Proposes to delete an empty container or an expired TTL node. Returns the zxid, or `None` if the znode has
-    /// changed since it was found.
+    /// Proposes the deletion of an empty container or an expired TTL node, and returns its zxid. Returns
+    /// `None` if the znode no longer qualifies because it has changed since the scan, or if the epoch has no
+    /// zxid left.
     pub fn delete_container(
         &mut self,
         cx: &mut Context<'_>,
@@ -158,8 +187,8 @@ impl Admitter {
         Some(zxid)
     }
 
-    /// Proposes a transaction that changes nothing. It has no session, so that no learner takes it for the answer to a
-    /// request.
+    /// Proposes a transaction that changes nothing. It belongs to no session, so no learner can mistake it
+    /// for the result of a forwarded request.
     pub fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
         let Some(zxid) = self.next_zxid(cx) else { return };
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: cx.now.wall_ms, kind: kind::ERROR };
@@ -167,7 +196,7 @@ impl Admitter {
         propose(cx, applier, record, Source::Own, None);
     }
 
-    /// Proposes the record of a session's new connection: see [`moves`].
+    /// Proposes the transaction which records that `session` has moved to a new connection. See [`moves`].
     pub fn propose_move(
         &mut self,
         cx: &mut Context<'_>,
@@ -180,7 +209,7 @@ impl Admitter {
         }
     }
 
-    /// Runs `make` with an [`Admission`] for the next zxid. Returns `None` if the epoch has no zxid left.
+    /// Calls `make` with an [`Admission`] for the next zxid. Returns `None` if the epoch has no zxid left.
     fn admit<R>(
         &self,
         cx: &mut Context<'_>,
@@ -188,6 +217,8 @@ impl Admitter {
         make: impl FnOnce(&mut Admission<'_>) -> R,
     ) -> Option<R> {
         let zxid = self.next_zxid(cx)?;
+        // The zxid is only used up when the transaction is passed to `propose`. If `make` refuses the request
+        // without a transaction, the next admission gets the same zxid.
         let shared = cx.shared;
         let store = shared.store();
         let mut sessions = shared.sessions.lock();
@@ -216,11 +247,14 @@ impl Admitter {
         Some(made)
     }
 
-    /// The zxid of the next transaction. A standalone server lets the counter overflow into the epoch, as ZooKeeper's
-    /// does. A leader that has used up its counter has no next zxid, and must step down.
+    /// Returns the zxid for the next transaction, or `None` if this leader has exhausted the counter of its
+    /// epoch and must step down. A standalone server lets the counter overflow into the epoch, as ZooKeeper
+    /// does.
     fn next_zxid(&self, cx: &mut Context<'_>) -> Option<Zxid> {
-        assert!(!self.is_open(), "a transaction would take the zxid of an open request");
+        assert!(!self.is_open(), "a transaction would take the zxid that is reserved for a partly admitted request");
         let next = Zxid(cx.proposer.last().0 + 1);
+        // In an ensemble, an overflow would produce zxids of the next epoch, which another leader may use for
+        // different transactions.
         if let Some(leader) = cx.role.leader_mut()
             && next.counter() >= cx.shared.config.epoch_end
             && !mutant::on("counter-overflows")
@@ -232,7 +266,7 @@ impl Admitter {
     }
 }
 
-/// Hands an admitted transaction to the log, and queues it for its commit.
+/// Hands an admitted transaction to the log, and queues it in the pipeline until it is committed.
 fn propose(
     cx: &mut Context<'_>,
     applier: &mut Applier,
@@ -241,7 +275,8 @@ fn propose(
     received: Option<Instant>,
 ) {
     let zxid = record.header.zxid;
-    // Earlier steps have been charged for the other changes of a long multi, and for all changes of a close.
+    // Limit the work that is charged below, so that no change is counted twice. Earlier steps have already
+    // been charged for most changes of a long multi, and for all changes of a close.
     let most = match record.txn {
         Txn::Multi(_) => 2 * cx.shared.config.portion("multi-admitted-at-once"),
         Txn::CloseSession { .. } => 0,

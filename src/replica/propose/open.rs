@@ -1,14 +1,18 @@
-//! Admission in several steps, of a long multi or of the close of a large session, and the inputs that arrive meanwhile.
+//! Admission that takes several steps, and the queue for inputs that arrive in the meantime.
+//!
+//! A long multi, or the close of a session with many ephemerals, is too much work for one step of the core.
+//! Such a request stays *open* between the steps, and reserves the next zxid until it is proposed.
 //!
 //! # Invariants
 //!
-//! * While a request is open nothing else is admitted, and no session moves or ends. Commits are applied, and
-//!   connection threads answer reads.
-//! * Inputs are admitted in the order of their arrival. A ZooKeeper learner depends on this: it matches commits against
-//!   one queue of the requests that it forwarded, and hangs if one overtakes another.
-//! * Expiry may overtake waiting inputs, so a client that returns to its session counts as heard on arrival.
-//! * A request that is open when the role ends was never proposed and has no effect. If connections are held, it is
-//!   submitted again to the next leader.
+//! * While a request is open, nothing else is admitted and no session moves or ends. Commits are still
+//!   applied, and the connection threads still answer reads.
+//! * Inputs are admitted in arrival order. A ZooKeeper learner depends on this: it matches commits against a
+//!   single queue of forwarded requests, and hangs if one request overtakes another.
+//! * Session expiry may overtake deferred inputs. A request to resume a session therefore restarts the
+//!   session's timeout when it arrives, not when it is processed.
+//! * A request that is still open when the role ends was never proposed and has no effect. If connections are
+//!   held, it is resubmitted to the next leader.
 
 use super::inputs::{Deferred, OpenRequest, PendingClose, Requester, Sender};
 use super::{Admitter, propose};
@@ -25,24 +29,24 @@ use crate::replica::session::connect::proven_session;
 use crate::types::{Instant, SessionId, mutant};
 
 impl Admitter {
-    /// Whether a request holds the next zxid.
+    /// Returns whether a partly admitted request has reserved the next zxid.
     #[inline]
     pub fn is_open(&self) -> bool {
         self.open.is_some()
     }
 
-    /// Whether [`Task::Admission`](crate::replica::work::Task::Admission) has work.
+    /// Returns whether [`Task::Admission`](crate::replica::work::Task::Admission) has work to do.
     #[inline]
     pub fn has_work(&self) -> bool {
         self.is_open() || !self.deferred.is_empty()
     }
 
-    /// The number of inputs that are open or waiting.
+    /// Returns the number of inputs that are open or deferred.
     pub fn inputs(&self) -> usize {
         usize::from(self.is_open()) + self.deferred.len()
     }
 
-    /// Whether a new input can be handled without waiting for a turn.
+    /// Returns whether a new input can be handled immediately instead of being deferred.
     #[inline]
     pub fn may_admit_at_once(&self, cx: &Context<'_>) -> bool {
         !self.has_work() && !must_wait(cx)
@@ -50,6 +54,9 @@ impl Admitter {
 
     /// Queues an input until it can be admitted.
     pub fn defer(&mut self, cx: &Context<'_>, input: Deferred) {
+        // Expiry can run before this input is processed. If the input resumes a session, restart that
+        // session's timeout now, so that it does not expire only because the server is busy. A connect
+        // request counts only if it has the right password.
         let heard = match &input {
             Deferred::Client(Input::Connect { request, .. }) => proven_session(request),
             Deferred::Revalidation { touch, .. } => Some(touch.session),
@@ -57,6 +64,7 @@ impl Admitter {
         };
         if let Some(id) = heard {
             let mut sessions = cx.shared.sessions.lock();
+            // Keep the current timeout value. A new one is negotiated when the input is processed.
             if let Some(timeout) = sessions.get(id).map(|session| session.timeout_ms) {
                 sessions.retime(id, timeout, cx.now.mono);
             }
@@ -64,7 +72,7 @@ impl Admitter {
         self.deferred.push_back(input);
     }
 
-    /// Takes the input that has waited longest, if it can be admitted now.
+    /// Removes and returns the oldest deferred input, unless admission has to wait.
     pub fn pop_deferred(&mut self, cx: &Context<'_>) -> Option<Deferred> {
         if self.is_open() || must_wait(cx) {
             return None;
@@ -79,7 +87,7 @@ impl Admitter {
         self.deferred.pop_front()
     }
 
-    /// Takes the next step of the open request, if there is one.
+    /// Runs the next admission step of the open request, if there is one.
     pub fn resume(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
         match self.open.take() {
             Some(OpenRequest::Multi { multi, moved, sender }) => {
@@ -90,32 +98,39 @@ impl Admitter {
         }
     }
 
-    /// Gives up the open request after the role has ended.
+    /// Abandons the open request after the role has ended.
     pub fn abandon_open(&mut self, cx: &mut Context<'_>) {
         match self.open.take() {
             Some(OpenRequest::Multi { sender: Sender::Client(request), .. }) => {
                 cx.finish_flight(&request.conn)
             }
             Some(OpenRequest::Close(close)) => cx.abandon(close.source),
+            // A forwarded multi has no connection on this server, so there is nothing to release.
             Some(OpenRequest::Multi { .. }) | None => {}
         }
     }
 
-    /// Takes back the open request when a hold begins. A client's multi is returned. A client's close is queued as a
-    /// write without a proposal, because its session is marked as closing already.
+    /// Cancels the admission of the open request when a hold begins.
+    ///
+    /// A multi from a client of this server is returned so that the caller can queue it again. A close from
+    /// such a client goes to its session's queue instead, as a write that has no proposal yet. Its session is
+    /// already marked as closing, and the end of the hold looks for such a write to clear that mark.
     pub fn suspend_open(&mut self, cx: &mut Context<'_>) -> Option<Request> {
         match self.open.take()? {
             OpenRequest::Multi { sender: Sender::Client(request), .. } => return Some(request),
             OpenRequest::Close(PendingClose { source: Source::Client(origin), received, .. }) => {
                 cx.role.learner_mut()?.push_write(origin, received.unwrap_or(cx.now.mono));
             }
+            // No client of this server waits for the request. A forwarded request is the learner's
+            // responsibility, and the next leader expires sessions itself.
             OpenRequest::Multi { .. } | OpenRequest::Close(_) => {}
         }
         None
     }
 
-    /// Closes a session with one transaction. `xid` is 0 unless its client asks for it. If the session has many
-    /// ephemerals, the admission stays open.
+    /// Closes a session and deletes its ephemerals in a single transaction. `xid` is 0 unless the client
+    /// requested the close. If the session has many ephemerals, the request stays open and its admission
+    /// continues in later steps.
     pub fn close_session(
         &mut self,
         cx: &mut Context<'_>,
@@ -125,6 +140,8 @@ impl Admitter {
         source: Source,
         received: Option<Instant>,
     ) {
+        // Count the closes that the server starts by itself, because expiry limits how many of them are in
+        // flight.
         if matches!(source, Source::Own) {
             cx.sessions.own_close_proposed();
         }
@@ -135,7 +152,7 @@ impl Admitter {
         self.admit_close(cx, applier, close);
     }
 
-    /// The defect `close-in-two-transactions`.
+    /// Implements the mutant `close-in-two-transactions`, a deliberate bug that tests must detect.
     fn delete_one_ephemeral(&mut self, cx: &mut Context<'_>, applier: &mut Applier, session: SessionId) {
         let path = cx.shared.store().tree.ephemerals(session.0).next();
         let record = self.admit(cx, Requester::without_identity(session, 0), |admission| {
@@ -147,13 +164,13 @@ impl Admitter {
         }
     }
 
-    /// Takes one step of the admission of a close, and proposes it after the last one.
+    /// Runs one admission step of a close, and proposes the transaction if that was the last step.
     fn admit_close(&mut self, cx: &mut Context<'_>, applier: &mut Applier, mut pending: PendingClose) {
         let requester = Requester::without_identity(pending.session, pending.xid);
         cx.shared.note(&Event::Begins(Work::CloseSession));
         let step = self.admit(cx, requester, |admission| admission.close_session(&mut pending.close));
         cx.shared.note(&Event::Ends(Work::CloseSession));
-        // Without a zxid the close stays open until the leader has stepped down.
+        // The epoch has no zxid left. Keep the close open until the leader has stepped down.
         let Some(step) = step else { return self.keep_open(OpenRequest::Close(pending)) };
         cx.meter.charge(step.cost);
         match step.record {
@@ -162,6 +179,7 @@ impl Admitter {
         }
     }
 
+    /// Runs the next admission step of a long multi.
     fn resume_multi(
         &mut self,
         cx: &mut Context<'_>,
@@ -173,6 +191,8 @@ impl Admitter {
         let is_forwarded = matches!(sender, Sender::Learner { .. });
         let admitted = self.admit(cx, sender.requester(moved), |admission| {
             let admitted = admission.resume(multi);
+            // A learner waits for a proposal, so a refused multi that was forwarded must become an error
+            // transaction.
             if is_forwarded { admission.logged_anyway(admitted) } else { admitted }
         });
         match sender {
@@ -183,7 +203,7 @@ impl Admitter {
         }
     }
 
-    /// Leaves a multi for the next step.
+    /// Stores a partly admitted multi for the next step, and charges the work of the current one.
     pub(super) fn keep_multi_open(
         &mut self,
         cx: &mut Context<'_>,
@@ -196,18 +216,20 @@ impl Admitter {
     }
 
     fn keep_open(&mut self, request: OpenRequest) {
-        assert!(self.open.is_none(), "two requests hold the next zxid");
+        assert!(self.open.is_none(), "two open requests have reserved the next zxid");
         self.open = Some(request);
     }
 }
 
-/// Whether inputs must wait although no request is open.
+/// Returns whether inputs must wait even though no request is open. This is the case while cleanup lags too
+/// far behind, and on a leader whose epoch has no zxid left.
 #[inline]
 fn must_wait(cx: &Context<'_>) -> bool {
     must_clean_up(cx) || cx.role.leader().is_some_and(LeaderState::is_exhausted)
 }
 
-/// Whether inputs must wait for the removal of applied changes: see [`APPLIED_CHANGES_FACTOR`].
+/// Returns whether so many change records of applied transactions have accumulated that inputs must wait
+/// until they are removed. See [`APPLIED_CHANGES_FACTOR`].
 #[inline]
 fn must_clean_up(cx: &Context<'_>) -> bool {
     cx.proposer.outstanding().needless() > APPLIED_CHANGES_FACTOR * cx.shared.config.parts_at_once

@@ -1,4 +1,5 @@
-//! What has been proposed: the last zxid, the changes that are not applied yet, and the entries for the log.
+//! Tracks what has been proposed: the last zxid, the changes that are not applied yet, and the encoded
+//! transactions that are waiting for the log.
 
 use crate::replica::admit::{OutstandingChanges, TxnPool};
 use crate::replica::arena::Arena;
@@ -8,12 +9,15 @@ use crate::types::{Zxid, mutant};
 use crate::zab::Proposal;
 
 pub struct Proposer {
-    /// The last transaction that this node or its leader has proposed.
+    /// The zxid of the last transaction that this node or its leader has proposed.
     last: Zxid,
+    /// The effects of proposed transactions that are not in the tree yet. Admission checks new writes against
+    /// them.
     pub(super) outstanding: OutstandingChanges,
     pub(super) txn_pool: TxnPool,
+    /// Whether transactions carry a digest of the tree.
     digests: bool,
-    /// Encoded transactions, in zxid order, that the I/O layer has not taken yet.
+    /// Encoded transactions that the I/O layer has not collected yet, in zxid order.
     appends: Vec<Proposal>,
     arena: Arena,
 }
@@ -30,7 +34,7 @@ impl Proposer {
         }
     }
 
-    /// Continues after `last` with no transaction in flight.
+    /// Resets the proposer so that the next transaction follows `last`, with no transaction in flight.
     pub fn restart(&mut self, tree: &Tree, last: Zxid) {
         self.forget_appends();
         self.last = last;
@@ -41,7 +45,7 @@ impl Proposer {
         self.last
     }
 
-    /// On a learner: the leader has proposed this transaction.
+    /// Records, on a learner, that the leader has proposed the transaction `zxid`.
     pub fn follow(&mut self, zxid: Zxid) {
         self.last = zxid;
     }
@@ -50,28 +54,30 @@ impl Proposer {
         &self.outstanding
     }
 
-    /// The tree now shows this transaction. Returns the number of outstanding changes that it had.
+    /// Records that the transaction `zxid` has been applied to the tree. Returns the number of outstanding
+    /// changes that belonged to it.
     #[inline]
     pub fn applied(&mut self, zxid: Zxid) -> usize {
         self.outstanding.applied(zxid)
     }
 
-    /// Takes one step of [`Task::Cleanup`](crate::replica::work::Task::Cleanup).
+    /// Runs one step of [`Task::Cleanup`](crate::replica::work::Task::Cleanup).
     #[inline]
     pub fn clean_up(&mut self) {
         self.outstanding.remove_needless();
     }
 
-    /// Keeps the allocations of a finished transaction for the next ones.
+    /// Keeps the allocations of a finished transaction so that later transactions can reuse them.
     #[inline]
     pub fn recycle(&mut self, txn: Txn) {
         self.txn_pool.take_back(txn);
     }
 
-    /// Encodes a transaction for the log and the learners.
+    /// Encodes a transaction and queues it for the log and the learners.
     ///
-    /// ZooKeeper 3.5, 3.6 and 3.8.0 silently stop applying a multi at a part of type `create2`, so such a part is
-    /// written as the equivalent `create`. `record` keeps the original type, which decides the form of the reply.
+    /// ZooKeeper 3.5, 3.6 and 3.8.0 silently stop applying a multi when they reach a part of type `create2`,
+    /// so such a part is encoded as the equivalent `create`. `record` keeps the original type, which
+    /// determines the format of the reply.
     pub(super) fn append(&mut self, record: &mut Record) {
         self.last = record.header.zxid;
         let create2_parts = record.txn.parts_of_kind(kind::CREATE2);
@@ -79,6 +85,7 @@ impl Proposer {
             record.txn.retype_creates(&create2_parts, kind::CREATE);
         }
         let bytes = self.arena.make(record.expected_len(), |out| encode(record, out));
+        // Restore the original types, because the reply to a `create2` part includes the stat.
         record.txn.retype_creates(&create2_parts, kind::CREATE2);
         self.appends.push(Proposal { zxid: self.last, bytes });
     }
@@ -87,6 +94,7 @@ impl Proposer {
         into.append(&mut self.appends);
     }
 
+    /// Discards the encoded transactions that the I/O layer has not collected.
     pub fn forget_appends(&mut self) {
         self.appends.clear();
     }

@@ -1,4 +1,4 @@
-//! A read request, and the permission checks for it.
+//! The borrowed form of a read request, and the permission checks that all reads share.
 
 use crate::auth::rules::rule;
 use crate::auth::{AclChecks, Identities};
@@ -13,36 +13,43 @@ use crate::tree::{AclList, NodeView};
 use crate::types::{Acl, Instant};
 use crate::watch::WatchKind;
 
-/// Which identities a read is checked with.
+/// Selects the identities that a read's permissions are checked against.
 #[derive(Clone, Copy, Debug)]
 pub enum Holder<'a> {
-    /// The connection's current ones, for a read that is answered on arrival.
+    /// The connection's current identities. Used for a read that is answered as soon as it arrives.
     Live,
-    /// Those that the connection had when a queued read arrived.
+    /// The identities that the connection had when the read arrived. Used for a queued read, so that a later
+    /// authentication does not change its result.
     Held(&'a Identities),
 }
 
-/// A request that only reads.
+/// A read request, together with the context that is needed to answer it.
 #[derive(Clone, Copy, Debug)]
 pub struct Ask<'a> {
     pub conn: &'a Conn,
     pub xid: i32,
     pub op: OpCode,
+    /// The encoded request, without its header.
     pub record: &'a [u8],
     pub holder: Holder<'a>,
+    /// Caches the results of this request's ACL checks and counts their cost.
     pub checks: &'a AclChecks,
     pub received: Instant,
 }
 
-/// Whether the connection's session is closing or has ended.
+/// Returns whether the connection's session is closing or has ended. A connection without a session counts as
+/// closing.
 pub fn is_closing(conn: &Conn) -> bool {
     conn.session().is_none_or(|s| s.is_closing())
 }
 
+/// Registers a watch for the connection. The caller must have the store locked, so that no transaction is
+/// applied between its read and the watch.
 pub fn watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
     shared.watches.lock().add(conn.id, path, kind);
 }
 
+/// Returns whether the ACL `list` grants the caller at least one of the permissions in `bits`.
 pub fn may(shared: &Shared, ask: &Ask<'_>, list: &AclList, bits: i32) -> bool {
     let providers = &shared.config.providers;
     let check = |identities: &Identities| {
@@ -55,7 +62,7 @@ pub fn may(shared: &Shared, ask: &Ask<'_>, list: &AclList, bits: i32) -> bool {
     }
 }
 
-/// Looks up a znode and checks that the caller has the permission that the operation needs.
+/// Looks up a znode and checks that the caller has the permission that the operation requires.
 pub fn readable<'s>(
     shared: &Shared,
     store: &'s Store,
@@ -66,14 +73,15 @@ pub fn readable<'s>(
     if may(shared, ask, node.acl(), rule(ask.op).bits()) { Ok(node) } else { Err(Code::NoAuth) }
 }
 
-/// The body of an answer to getData.
+/// Appends the body of a `getData` reply: the znode's data followed by its stat.
 pub fn write_data(node: &NodeView<'_>, out: &mut Vec<u8>) {
     let mut w = Writer::new(out);
     w.buffer(node.data());
     write_stat(&mut w, &node.stat());
 }
 
-/// Decides the most common ACL without locking the connection's identities.
+/// Returns whether `list` is a single `world:anyone` entry that grants one of `bits`. This is a fast path for
+/// the most common ACL, which avoids locking the connection's identities.
 pub fn world_allows(list: &[Acl], bits: i32) -> bool {
     matches!(list, [only] if only.perms & bits != 0 && only.id.scheme == "world" && only.id.id == "anyone")
 }

@@ -1,12 +1,15 @@
 //! Answers `getChildren` for parents with many children.
 //!
-//! The names are encoded in pieces, a few under each hold of the store, and all clients that list the parent share them.
-//! A connection owns only the head and the tail of its answer, and the bytes that its socket takes next.
+//! The names are encoded in pieces, and only a few pieces are encoded each time the store is locked, so that
+//! a large listing does not delay writes. All clients that list the same parent share these pieces. A
+//! connection owns only the start and the end of its reply, and the bytes that it is about to write to its
+//! socket.
 //!
 //! # Invariants
 //!
-//! * The answer shows the parent at one moment, and its watch is set at that same moment.
-//! * No piece is encoded for a client that may not read the parent.
+//! * The reply shows the parent's children at a single point in time, and the watch is set at that same
+//!   point.
+//! * No piece is encoded for a client that is not allowed to read the parent.
 
 use super::ask::{Ask, Holder, is_closing, may, watch};
 use crate::auth::AclChecks;
@@ -23,9 +26,13 @@ use crate::types::{Instant, Zxid, mutant};
 use crate::watch::WatchKind;
 use std::sync::Arc;
 
-/// Encodes some pieces if the frame asks for a long listing. Returns true if the frame can be accepted now, and false if
-/// the caller should yield to other connections and call again.
+/// Encodes the next few pieces in advance if the frame `body` requests a large listing.
+///
+/// Returns true if the frame can be processed now. Returns false if pieces are still missing; the caller
+/// should then yield to other connections and call this again.
 pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
+    // Return true for anything other than a valid, permitted request for a large listing. The normal request
+    // path handles it and reports any error.
     let mut r = Reader::new(body);
     let Ok(header) = RequestHeader::decode(&mut r) else { return true };
     let Some(op @ (OpCode::GetChildren | OpCode::GetChildren2)) = OpCode::from_number(header.op) else {
@@ -45,22 +52,28 @@ pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
     let node = readable(shared, &store, &ask, &path);
     conn.charge_acl_work(checks.cost());
     let Some(node) = node else {
-        // The parent may have shrunk since the last call.
+        // The parent may have shrunk or become unreadable since the last call. Release any pieces from that
+        // call.
         conn.forget_names();
         return true;
     };
     let pieces = if mutant::on("listing-at-once") { usize::MAX } else { PIECES_AT_ONCE };
+    // The connection keeps a reference to the pieces between calls, because they are freed when nobody uses
+    // them.
     conn.with_names(|names| node.shared_names(names, pieces).is_some())
 }
 
-/// The parent, if it has many children and the caller may list them.
+/// Returns the znode at `path` if it has more than [`CHILDREN_COPIED`] children and the caller may list them.
 fn readable<'s>(shared: &Shared, store: &'s Store, ask: &Ask<'_>, path: &str) -> Option<NodeView<'s>> {
     let node = store.tree.get(path).filter(|node| node.child_count() > CHILDREN_COPIED)?;
     may(shared, ask, node.acl(), crate::auth::rules::rule(ask.op).bits()).then_some(node)
 }
 
-/// Queues a long listing. Returns `None` if the request is not one, or is not allowed. Otherwise returns the size of the
-/// reply, which is `None` if the connection is closing.
+/// Queues the reply to a large listing.
+///
+/// Returns `None` if the request is not a large listing or must be refused, in which case the caller answers
+/// it in the normal way. Otherwise returns the size of the reply, or `Some(None)` if the connection is
+/// closing and nothing was queued.
 pub fn answer(
     shared: &Shared,
     store: &Store,
@@ -73,7 +86,8 @@ pub fn answer(
         return None;
     }
     let node = readable(shared, store, ask, path)?;
-    // Only the pieces that have changed since `prepare` are encoded here.
+    // This encodes only the pieces that are missing, normally those that have changed since `prepare`. The
+    // store stays locked until the reply is queued, so all pieces and the watch refer to the same state.
     let pieces = ask.conn.with_names(|names| node.shared_names(names, usize::MAX))?;
     if *watched {
         watch(shared, ask.conn, path, WatchKind::Child);

@@ -1,8 +1,11 @@
-//! Answers `getEphemerals` and multi-reads, whose length the client decides.
+//! Answers `getEphemerals` and multi-reads, whose replies can be arbitrarily large.
 //!
-//! A short answer is built at once. A long one is built by the core in pieces, and the core applies nothing in between.
-//! The parts of a multi-read are independent: a refused part is an error result among the others. Their watch flags are
-//! ignored. A reply larger than [`OUTGOING_HARD`] fails with `MarshallingError`.
+//! A short reply is built in one go. A long reply is built by the core, one piece per step. The core applies
+//! no transaction between those steps, so all pieces show the same state of the tree.
+//!
+//! The parts of a multi-read are independent: a part that fails gets an error result, and the other parts
+//! still run. Watch flags on the parts are ignored. A multi-read whose reply grows beyond [`OUTGOING_HARD`]
+//! fails with `MarshallingError`.
 
 use super::ask::{Ask, readable, write_data};
 use crate::error::Code;
@@ -16,12 +19,13 @@ use crate::tree::NodeId;
 use crate::types::Zxid;
 use bytes::Bytes;
 
-/// The size of a piece, where a part, a name and half a KiB of data each count as 1.
+/// Returns the size limit of one piece, in units. A part of a multi-read, a name, and 512 bytes of data each
+/// count as one unit.
 fn piece_size(shared: &Shared) -> usize {
     READS_A_PART * shared.config.portion("long-read-at-once")
 }
 
-/// Whether the request is one of these two, and its answer needs more than one piece.
+/// Returns whether the request is a `getEphemerals` or a multi-read whose reply needs more than one piece.
 #[inline]
 pub fn is_long(shared: &Shared, store: &Store, ask: &Ask<'_>) -> bool {
     match ask.op {
@@ -31,8 +35,10 @@ pub fn is_long(shared: &Shared, store: &Store, ask: &Ask<'_>) -> bool {
     }
 }
 
+/// Returns whether the paths of the session's ephemerals add up to more than `most` units.
 fn has_long_ephemerals(store: &Store, session: i64, most: usize) -> bool {
     let mut size = 0;
+    // Compare the count first because it is cheap. A few very long paths can also exceed the limit.
     store.tree.ephemerals_of(session) > most
         || store.tree.ephemerals(session).any(|path| {
             size += 1 + path.len() / BYTES_A_UNIT;
@@ -40,6 +46,8 @@ fn has_long_ephemerals(store: &Store, session: i64, most: usize) -> bool {
         })
 }
 
+/// Returns whether answering a multi-read would cost more than `most` units. The estimate stops at that
+/// limit, so its own cost is bounded too.
 fn has_long_parts(store: &Store, ask: &Ask<'_>, most: usize) -> bool {
     let identities = ask.conn.identities().len();
     let (mut cursor, mut size) = (MultiCursor::default(), 0);
@@ -51,44 +59,50 @@ fn has_long_parts(store: &Store, ask: &Ask<'_>, most: usize) -> bool {
             OpCode::GetChildren => node.child_count() + node.list_bytes() / BYTES_A_UNIT,
             _ => node.data_len() / BYTES_A_UNIT,
         });
+        // A permission check takes longer with a long ACL or many identities, even if the reply is small.
         size += node.map_or(0, |node| READS_A_PART * ((node.acl().len() + identities) / ACL_ENTRIES_A_UNIT));
     }
     size > most
 }
 
-/// The progress of an answer.
+/// A reply that is being built piece by piece, with the position at which the next piece continues.
 #[derive(Debug, Default)]
 pub struct LongAnswer {
     pieces: Vec<Bytes>,
-    /// The total size of the pieces.
+    /// The total size of the pieces, in bytes.
     len: usize,
-    /// The state of the tree that all pieces must show.
+    /// The last zxid of the tree when the first piece was built. It must be the same for every piece.
     zxid: Option<Zxid>,
-    /// For `getEphemerals`: the next ephemeral, and the number of paths so far.
+    /// For `getEphemerals`: the ephemeral at which the next piece starts.
     ephemeral: NodeId,
+    /// For `getEphemerals`: the number of paths written so far.
     paths: usize,
-    /// For a multi-read: the next part, and the next child if the last piece ended within a listing.
+    /// For a multi-read: the part at which the next piece starts.
     part: MultiCursor,
+    /// For a multi-read: the index of the next child, if the previous piece ended in the middle of a listing.
     child: Option<usize>,
+    /// For a multi-read: the refused parts, for the audit log.
     denied: DeniedParts,
 }
 
 impl LongAnswer {
-    /// Appends the whole body of a short answer.
+    /// Appends the complete body of a short reply to `out`.
     pub fn write_short(shared: &Shared, store: &Store, ask: &Ask<'_>, out: &mut Vec<u8>) -> Result<(), Code> {
         let (mut answer, start) = (LongAnswer::default(), out.len());
         answer.write_head(ask.op, out);
         answer.write(shared, store, ask, usize::MAX, out)?;
+        // The number of paths precedes the paths but is known only now. Overwrite the 0 that `write_head`
+        // wrote.
         if ask.op == OpCode::GetEphemerals {
             out[start..start + 4].copy_from_slice(&(answer.paths as u32).to_be_bytes());
         }
         Ok(())
     }
 
-    /// Builds one piece. Returns true if it was the last one.
+    /// Builds the next piece. Returns true if the reply is now complete.
     pub fn make_piece(&mut self, shared: &Shared, store: &Store, ask: &Ask<'_>) -> Result<bool, Code> {
         let zxid = store.tree.last_zxid();
-        assert_eq!(*self.zxid.get_or_insert(zxid), zxid, "the tree has changed under a long answer");
+        assert_eq!(*self.zxid.get_or_insert(zxid), zxid, "the tree changed while a long reply was being built");
         let mut piece = Vec::new();
         let complete = self.write(shared, store, ask, piece_size(shared), &mut piece)?;
         self.len += piece.len();
@@ -96,18 +110,20 @@ impl LongAnswer {
         Ok(complete)
     }
 
-    /// Appends the bytes that precede the pieces. They are known only when all pieces are built.
+    /// Appends the part of the body that precedes the pieces. For `getEphemerals` this is the number of
+    /// paths, which is known only after the last piece.
     pub fn write_head(&self, op: OpCode, out: &mut Vec<u8>) {
         if op == OpCode::GetEphemerals {
             Writer::new(out).length(self.paths);
         }
     }
 
-    /// The pieces and their total size.
+    /// Returns the pieces and their total size in bytes.
     pub fn into_pieces(self) -> (Vec<Bytes>, usize) {
         (self.pieces, self.len)
     }
 
+    /// Appends about `most` units of the reply to `out`. Returns true if the reply is now complete.
     fn write(
         &mut self,
         shared: &Shared,
@@ -120,6 +136,7 @@ impl LongAnswer {
             OpCode::GetEphemerals => self.write_ephemerals(store, ask, most, out),
             _ => {
                 let complete = self.write_parts(shared, store, ask, most, out);
+                // Finish the audit of refused parts when the request ends, whether it succeeded or failed.
                 if complete != Ok(false) {
                     self.denied.finish(shared, ask);
                 }
@@ -138,6 +155,8 @@ impl LongAnswer {
         let Some(Request::GetEphemerals { prefix }) = Request::of_record(ask.op, ask.record) else {
             return Err(Code::MarshallingError);
         };
+        // As in ZooKeeper, a blank prefix or "/" matches every path. The trimming follows Java's
+        // `String.trim`.
         let all = matches!(prefix.trim_matches(|c| c <= ' '), "" | "/");
         let (session, mut size) = (ask.conn.session_id().0, 0);
         store.tree.note_visited(store.tree.ephemerals_of(session).min(most));
@@ -147,6 +166,7 @@ impl LongAnswer {
                 return Ok(false);
             }
             let path = node.path();
+            // Building a path costs work even if it does not match the prefix.
             size += 1 + path.len() / BYTES_A_UNIT;
             if all || path.starts_with(&*prefix) {
                 Writer::new(out).string(Some(&path));
@@ -166,6 +186,8 @@ impl LongAnswer {
     ) -> Result<bool, Code> {
         let (start, mut size) = (out.len(), 0);
         while size < most {
+            // Decode with a copy of the cursor. If this piece ends in the middle of a listing, the next piece
+            // has to decode the same part again.
             let mut next = self.part;
             let Some(part) = next.next(ask.record).map_err(|_| Code::MarshallingError)? else {
                 write_multi_end(out);
@@ -174,11 +196,14 @@ impl LongAnswer {
             let (Request::GetData { path, .. } | Request::GetChildren { path, .. }) = &part.request else {
                 return Err(Code::MarshallingError);
             };
+            // A small request can ask for the same large znode many times, so the size of the reply needs its
+            // own limit. It is checked before each new part.
             if self.child.is_none() && self.len + out.len() - start > OUTGOING_HARD {
                 return Err(Code::MarshallingError);
             }
             let checked = ask.checks.cost();
             size += self.write_part(shared, store, &Ask { op: part.op, ..*ask }, path, most - size, out);
+            // Count the part's ACL check towards the size of the piece.
             size += READS_A_PART * (ask.checks.cost() - checked) as usize;
             if self.child.is_none() {
                 self.part = next;
@@ -187,7 +212,8 @@ impl LongAnswer {
         Ok(false)
     }
 
-    /// Writes one result, or names of a listing up to the size `most`. Returns the size written, in the units of a piece.
+    /// Writes the result of one part. A listing stops after about `most` units and continues in the next
+    /// piece. Returns the number of units used.
     fn write_part(
         &mut self,
         shared: &Shared,
@@ -200,11 +226,14 @@ impl LongAnswer {
         let node = match readable(shared, store, ask, path) {
             Ok(node) => node,
             Err(code) => {
+                // A failed part is encoded as in a multi: a header with the type -1, followed by the error
+                // code.
                 write_multi_header(out, MULTI_END, code.number());
                 Writer::new(out).i32(code.number());
                 if !shared.audited() {
                     return 1;
                 }
+                // Auditing the refusal makes this part more expensive than a plain error result.
                 self.denied.refused(shared, ask, path, code);
                 return READS_A_PART;
             }
@@ -214,6 +243,8 @@ impl LongAnswer {
             write_data(&node, out);
             return 1 + node.data_len() / BYTES_A_UNIT;
         }
+        // The header and the child count are written only at the start of a listing, not when a piece
+        // continues one.
         let first = self.child.unwrap_or_else(|| {
             write_multi_header(out, ask.op.number(), 0);
             Writer::new(out).length(node.child_count());

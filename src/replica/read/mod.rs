@@ -1,8 +1,13 @@
-//! Answers the requests that change nothing but the caller's watches.
+//! Answers read requests, which change nothing except the caller's watches.
+//!
+//! Most reads are answered on the connection's own thread under the store's read lock. A read that has to
+//! wait, for example for an earlier write of its client, is queued and answered by the core with the same
+//! functions.
 //!
 //! # Invariants
 //!
-//! * The store is held from the lookup until the reply is queued, so the event of a later transaction cannot overtake it.
+//! * The store stays locked from the lookup until the reply is queued, so the watch event for a later
+//!   transaction cannot overtake the reply.
 //! * A read that fails sets no watch, except for `exists` on a missing znode.
 
 pub mod ask;
@@ -27,23 +32,29 @@ use crate::watch::WatchKind;
 use ask::{Ask, Holder, is_closing, may, readable, watch, write_data};
 use long_answer::LongAnswer;
 
-/// Answers a request into its connection's queue.
+/// Answers a read and appends the reply to its connection's output queue.
 pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
+    // The reply header carries the last applied zxid. The client presents it when it reconnects, so that a
+    // server with an older state can refuse the connection.
     let ahead = i64::from(ask.op == OpCode::Ping && mutant::on("ping-ahead"));
     let zxid = Zxid(store.tree.last_zxid().0 + ahead);
     let mut r = Reader::new(ask.record);
     let decoded = Request::decode(ask.op, &mut r).map_err(|_| Code::MarshallingError);
     let reply_xid = if ask.op == OpCode::Ping { xid::PING } else { ask.xid };
+    // A `getChildren` on a very large parent is answered from shared buffers instead of a copy of all names.
     let listing =
         decoded.as_ref().ok().and_then(|request| listing::answer(shared, store, ask, request, zxid));
     if let Some(bytes) = listing {
+        // The connection is closing, so no reply was queued.
         let Some(bytes) = bytes else { return };
         return book(shared, ask, asked_path(&decoded), zxid, Code::Ok, bytes, now);
     }
+    // Encode the reply directly into the output queue, which avoids an intermediate buffer.
     let pushed = ask.conn.push(|out| {
         let start = out.len();
         let result = match &decoded {
-            // A queued read was checked when it reached the core. A close that came after it does not affect it.
+            // Only a read that is answered on arrival is refused here. A queued read was checked when it
+            // reached the core, and a close that the client sent after it must not make it fail.
             _ if matches!(ask.holder, Holder::Live) && is_closing(ask.conn) => Err(Code::SessionExpired),
             Err(code) => Err(*code),
             Ok(_) => Ok(()),
@@ -64,6 +75,8 @@ pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
                 {
                     audit::refused_read(shared, ask, request.path().unwrap_or_default(), code);
                 }
+                // Remove the header and any part of the body that was already written, and send only the
+                // error.
                 frame.abandon(out);
                 error_reply(out, reply_xid, zxid, code);
                 (code, out.len() - start)
@@ -74,7 +87,7 @@ pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
     book(shared, ask, asked_path(&decoded), zxid, code, bytes, now);
 }
 
-/// Queues a long answer that is complete, or the error that ended it.
+/// Queues the reply for a finished [`LongAnswer`], or the error that made it fail.
 pub fn answer_in_pieces(
     shared: &Shared,
     store: &Store,
@@ -89,6 +102,7 @@ pub fn answer_in_pieces(
         answer.write_head(ask.op, &mut head);
         answer.into_pieces()
     });
+    // The length prefix of the frame must also cover the pieces, which are queued without being copied.
     frame.finish_before(&mut head, len);
     if code != Code::Ok && shared.audited() {
         audit::refused_read(shared, ask, "", code);
@@ -98,21 +112,25 @@ pub fn answer_in_pieces(
     }
 }
 
+/// Returns the path of a request for logs and metrics, or an empty string if it has none or could not be
+/// decoded.
 fn asked_path<'r, E>(request: &'r Result<Request<'_>, E>) -> &'r str {
     request.as_ref().ok().and_then(Request::path).unwrap_or_default()
 }
 
+/// Updates the connection's statistics and notifies the observer after a reply has been queued.
 fn book(shared: &Shared, ask: &Ask<'_>, path: &str, zxid: Zxid, code: Code, bytes: usize, now: Instant) {
     ask.conn.book_reply(ask.op, ask.xid, zxid, ask.received, now);
     if code == Code::NoAuth {
         shared.note(&Event::Denied { conn: ask.conn, op: ask.op, path, code });
     }
-    // Only a queued read has passed through the core.
+    // Only a queued read has passed through the core, so only it has an admission time.
     let admitted = if matches!(ask.holder, Holder::Held(_)) { now } else { Instant::default() };
     let stages = StageTimes { received: ask.received, admitted, replied: now, ..Default::default() };
     shared.note(&Event::Answered { conn: ask.conn, op: ask.op, path, code, stages, bytes });
 }
 
+/// Executes a read and appends the body of its reply to `out`.
 fn body(
     shared: &Shared,
     store: &Store,
@@ -133,6 +151,7 @@ fn body(
             Writer::new(out).length(n);
             Ok(())
         }
+        // The caller has already checked that this reply is short enough to build in one step.
         Request::GetEphemerals { .. } | Request::MultiRead(_) => {
             LongAnswer::write_short(shared, store, ask, out)
         }
@@ -140,6 +159,7 @@ fn body(
             who_am_i(shared, ask, out);
             Ok(())
         }
+        // A sync gets here only after it has finished waiting. Its reply just repeats the path.
         Request::Sync { path } => {
             Writer::new(out).string(Some(path));
             Ok(())
@@ -150,6 +170,7 @@ fn body(
                 AddWatchMode::PersistentRecursive => WatchKind::Recursive,
             };
             watch(shared, ask.conn, path, kind);
+            // The reply to `addWatch` is an `ErrorResponse` record with the code 0.
             Writer::new(out).i32(0);
             Ok(())
         }
@@ -157,12 +178,14 @@ fn body(
         Request::RemoveWatches { path, kind } => {
             found(shared.watches.lock().remove(ask.conn.id, path, *kind))
         }
-        // The paths of a `setWatches` are already registered: see `set_watches`.
+        // The watches of a `setWatches` request have already been registered by the `set_watches` module, and
+        // its reply has no body.
         Request::Ping | Request::SetWatches(_) => Ok(()),
         _ => Err(Code::MarshallingError),
     }
 }
 
+/// Converts whether a matching watch exists into the result of `checkWatches` or `removeWatches`.
 fn found(yes: bool) -> Result<(), Code> {
     if yes { Ok(()) } else { Err(Code::NoWatcher) }
 }
@@ -194,6 +217,8 @@ fn exists(
     if path.contains('\0') {
         return Err(Code::BadArguments);
     }
+    // A missing znode is not an error yet, because the watch must still be set. That is how a client waits
+    // for a znode to be created.
     let node = match readable(shared, store, ask, path) {
         Err(Code::NoNode) => None,
         other => Some(other?),
@@ -237,6 +262,7 @@ fn get_acl(shared: &Shared, store: &Store, ask: &Ask<'_>, path: &str, out: &mut 
     let node = readable(shared, store, ask, path)?;
     let list = node.acl();
     let mut w = Writer::new(out);
+    // As in ZooKeeper, only a client with the ADMIN permission sees the password hashes in digest entries.
     if may(shared, ask, list, SEES_HASHES) || mutant::on("hash-unmasked") {
         write_acls(&mut w, list);
     } else {

@@ -1,12 +1,16 @@
-//! `setWatches` registers the watches of a client that has reconnected, and notifies it of the changes that it missed.
+//! Handles `setWatches`, which restores the watches of a client that has reconnected and notifies it of the
+//! changes that it missed.
 //!
-//! The connection's thread does this unless earlier requests are in flight. Otherwise the core does, in the request's
-//! position among them.
+//! The connection's own thread normally does this. The core takes over if earlier requests of the connection
+//! are still in flight, so that the request keeps its place among them. It also handles any paths that the
+//! connection's thread could not finish.
 //!
 //! # Invariants
 //!
-//! * A path is compared and watched under one hold of the store, so no change falls between the two.
-//! * One hold of the store handles at most [`WATCHES_SET_AT_ONCE`] paths, and fewer if their ACLs are long.
+//! * Each path is checked for a missed change and gets its watch without releasing the store's lock in
+//!   between, so no change can be lost.
+//! * The store is locked for at most [`WATCHES_SET_AT_ONCE`] paths at a time, and for fewer if their ACLs are
+//!   long.
 //! * All paths are handled before the reply is queued.
 
 use super::ask::is_closing;
@@ -22,14 +26,15 @@ use crate::watch::WatchKind;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 
-/// The record of a `setWatches` without paths, in both versions: a zxid and five empty lists. It replaces the record of a
-/// request whose paths are already decoded.
+/// An encoded `setWatches` request without any paths: a zxid and five empty lists. It is valid for both
+/// `setWatches` and `setWatches2`. It replaces the body of a request whose paths have already been decoded,
+/// so that they are not copied and decoded again.
 pub const WITHOUT_PATHS: &[u8] = &[0; 8 + 5 * 4];
 
-/// The zxid in the header of an event that `setWatches` causes.
+/// The zxid in the header of a watch event that `setWatches` generates.
 const NO_ZXID: Zxid = Zxid(-1);
 
-/// The lists of a `setWatches`, in the order in which ZooKeeper handles them.
+/// The path lists of a `setWatches` request, in the order in which ZooKeeper processes them.
 #[derive(Clone, Copy, Debug)]
 enum Watched {
     Data,
@@ -49,12 +54,17 @@ impl Watched {
         }
     }
 
-    /// The event that would have fired this watch since the zxid `seen`. Persistent watches get no missed events.
+    /// Returns the event that would have triggered this watch after `seen`, the last zxid that the client
+    /// saw. Persistent watches get no missed events.
     fn missed(self, node: Option<&NodeView<'_>>, seen: i64) -> Option<EventKind> {
         match (self, node) {
+            // The client set a data or child watch on an existing znode, so a missing znode has been deleted
+            // since.
             (Watched::Data | Watched::Child, None) => Some(EventKind::Deleted),
             (Watched::Data, Some(node)) => (node.stat().mzxid > seen).then_some(EventKind::DataChanged),
             (Watched::Child, Some(node)) => (node.stat().pzxid > seen).then_some(EventKind::ChildrenChanged),
+            // A client lists a path here only if the znode did not exist, so an existing znode has been
+            // created since.
             (Watched::Exist, node) => node.map(|_| EventKind::Created),
             (Watched::Persistent | Watched::Recursive, _) => None,
         }
@@ -70,19 +80,19 @@ fn each_watch<'l>(lists: &'l SetWatches<'_>) -> impl Iterator<Item = (Watched, &
         .chain(of(&lists.recursive, Watched::Recursive))
 }
 
-/// The paths of a `setWatches` that are left for the core.
+/// The paths of a `setWatches` request that the core still has to process.
 #[derive(Debug)]
 pub struct UnsetWatches {
-    /// The last zxid that the client saw.
+    /// The last zxid that the client saw before it reconnected.
     seen: i64,
     paths: std::vec::IntoIter<(Watched, Box<str>)>,
 }
 
 impl UnsetWatches {
-    /// Handles the next batch of paths, and returns the units of work.
+    /// Processes the next batch of paths, and returns the units of work done.
     pub fn set_portion(&mut self, shared: &Shared, store: &Store, conn: &Conn) -> usize {
         let work = conn.push(|out| set_batch(shared, store, conn, self.seen, &mut self.paths, out));
-        // A closed connection needs no watches.
+        // If the connection is closed it needs no watches, so the batch is just dropped.
         work.unwrap_or_else(|| self.paths.by_ref().take(WATCHES_SET_AT_ONCE).count())
     }
 
@@ -91,8 +101,10 @@ impl UnsetWatches {
     }
 }
 
-/// Handles paths on the connection's thread, unless the request `waits` for earlier ones, and for as long as clients may
-/// see the tree. Transactions are applied between two batches. Returns the paths that are left.
+/// Processes as many paths of a `setWatches` request as possible on the connection's thread. Returns the
+/// paths that remain for the core, if there are any.
+///
+/// If `waits` is true, the request must wait for earlier ones, and all paths are left for the core.
 pub fn begin(
     shared: &Shared,
     conn: &Conn,
@@ -103,6 +115,9 @@ pub fn begin(
     let Some(Request::SetWatches(lists)) = Request::of_record(op, record) else { return None };
     let seen = lists.relative_zxid;
     let mut all = each_watch(&lists).peekable();
+    // The store is locked again for each batch, so that the core can apply transactions in between.
+    // `store_for_clients` returns `None` while a long transaction is partly applied or its watch events are
+    // still being queued. The core then has to process the remaining paths.
     while !waits
         && all.peek().is_some()
         && let Some(store) = shared.store_for_clients()
@@ -113,10 +128,11 @@ pub fn begin(
         let before = all.size_hint().0;
         let work = conn.push(|out| set_batch(shared, &store, conn, seen, &mut all, out))?;
         let handled = before - all.size_hint().0;
-        // Each path counts as one unit, and the rest is the cost of its check.
+        // Each path counts as one unit of work. Anything above that is the cost of the ACL checks.
         conn.charge_acl_work((work - handled) as u64);
         if handled < WATCHES_SET_AT_ONCE {
-            // Long ACLs have ended the batch early. The core spreads such work over steps; this thread cannot.
+            // Either no path is left, or long ACLs have ended the batch early. In the second case leave the
+            // rest to the core, which can spread the work over several steps. This thread cannot yield here.
             break;
         }
     }
@@ -125,7 +141,8 @@ pub fn begin(
     Some(Box::new(UnsetWatches { seen, paths: paths.into_iter() }))
 }
 
-/// Registers a watch or queues the missed event for each path of one batch. Returns the units of work.
+/// Processes one batch of paths. For each path, either queues the event that the client missed or registers
+/// the watch. Returns the units of work done.
 fn set_batch(
     shared: &Shared,
     store: &Store,
@@ -146,7 +163,10 @@ fn set_batch(
             watches.add(conn.id, path, list.kind());
             continue;
         };
-        // A znode that is gone has no ACL, and `exists` would reveal as much to any client.
+        // The missed event has used up this one-shot watch, so no watch is registered. The event is sent only
+        // if the client may read the znode. If the client is still authenticating, the connection keeps the
+        // event for later. A deleted znode has no ACL to check, and any client could learn from `exists` that
+        // it is missing.
         let is_allowed = node.is_none_or(|node| {
             let event = Change { kind, path: path.into(), acl: node.acl().clone(), zxid: NO_ZXID };
             conn.may_be_notified(shared, &event, &mut work)

@@ -1,7 +1,7 @@
-//! Decides which of a learner's requests go to the leader, and forwards them.
+//! Decides which requests a learner forwards to the leader, and forwards them.
 //!
-//! A write is forwarded once, after everything that its session sent before. A request that cannot be decoded is refused
-//! here, because the learner would wait for ever if a leader dropped it without an answer.
+//! Each write is forwarded once, in the order in which its session sent it. A write that cannot be decoded is
+//! refused locally, because the learner would wait forever if the leader dropped it without a response.
 
 use super::learner::{LearnerState, Waiting};
 use crate::auth::Identities;
@@ -19,7 +19,8 @@ use crate::types::{Instant, SessionId, mutant};
 use bytes::Bytes;
 
 impl LearnerState {
-    /// Forwards a write or a sync. Any other request is returned, to be answered or refused by this server.
+    /// Forwards a write or a sync to the leader and returns `None`. Any other request is returned, so that
+    /// this server can answer or refuse it in the order of its session.
     #[must_use]
     pub fn route(
         &mut self,
@@ -38,11 +39,13 @@ impl LearnerState {
             Some(op) if changes_tree(op) && !decodes(op, &request.record, &mut create2_parts) => {
                 Some(Code::MarshallingError)
             }
+            // If a local session creates an ephemeral, its upgrade is forwarded now, before the write itself.
             Some(op) if changes_tree(op) && is_local => self.upgrade_session(shared, op, &request, now).err(),
             Some(_) => None,
         };
         match (refused, request.op) {
             (Some(code), _) => Some(Waiting::Refused(request, code)),
+            // The leader does not know a local session, so its close is handled here, like a read.
             (None, Some(OpCode::CloseSession)) if is_local => Some(Waiting::Read(request)),
             (None, Some(op)) if op.is_ordered() => {
                 self.forward(shared, op, request, create2_parts);
@@ -52,8 +55,10 @@ impl LearnerState {
         }
     }
 
+    /// Sends a write or a sync to the leader, and adds it to its session's queue to wait for the result.
     fn forward(&mut self, shared: &Shared, op: OpCode, request: Request, create2_parts: Vec<usize>) {
         let session = request.conn.session_id();
+        // Mark the session now, so that requests which the client sends after the close are refused.
         if op == OpCode::CloseSession
             && let Some(session) = request.conn.session()
         {
@@ -66,25 +71,31 @@ impl LearnerState {
             return self.push_sync(session, request);
         }
         let received = request.received;
+        // The leader logs the `create2` parts of a multi as `create`. Remember their positions, because their
+        // results in the reply must include the stat.
         self.push_write(
             Origin { create2_parts: create2_parts.into(), ..Origin::of_write(shared, op, request) },
             received,
         );
     }
 
-    /// Queues a request that this node had taken as the leader, and that needed no transaction of its own.
+    /// Queues a read or a sync that this node accepted while it was the leader. Used when a hold begins.
     pub fn adopt_read(&mut self, request: Request) {
         let session = request.conn.session_id();
         if request.op == Some(OpCode::Sync) {
+            // This sync was never forwarded, so no response will arrive for it. Number 0 matches no forwarded
+            // sync.
             self.push(session, Waiting::Sync { number: 0, request, done: false });
         } else {
             self.push(session, Waiting::Read(request));
         }
     }
 
-    /// Queues a write that this node had proposed as the leader.
+    /// Queues a write that this node proposed while it was the leader. Used when a hold begins.
     pub fn adopt_write(&mut self, mut origin: Origin, received: Instant) {
-        // If the transaction does not reach the local log, it may come back from the next leader in its logged form.
+        // If the transaction did not reach the local log, the next leader may send it back in its logged
+        // form, in which `create2` parts appear as `create`. Record their positions so that the reply has the
+        // right format.
         if let Some((record, _)) = origin.request.as_ref().filter(|_| origin.op == OpCode::Multi) {
             let mut create2_parts = Vec::new();
             decodes(origin.op, record, &mut create2_parts);
@@ -92,10 +103,11 @@ impl LearnerState {
         }
         let session = origin.conn.session_id();
         self.push_write(origin, received);
+        // This node proposed the write itself, so the transaction is already in the pipeline.
         self.match_all(session);
     }
 
-    /// Makes a local session global if the request needs that. From then on the leader tracks its timeout.
+    /// Upgrades a local session to a global one if the request creates an ephemeral.
     fn upgrade_session(
         &mut self,
         shared: &Shared,
@@ -104,6 +116,7 @@ impl LearnerState {
         now: Instant,
     ) -> Result<(), Code> {
         let Some((id, timeout)) = local::upgrade_for(shared, op, request)? else { return Ok(()) };
+        // From now on the leader tracks the session's timeout, and this server must not expire it.
         shared.sessions.lock().remove(id);
         if !mutant::on("upgrade-untold") {
             self.forward_open(id, timeout, None, now);
@@ -111,7 +124,8 @@ impl LearnerState {
         Ok(())
     }
 
-    /// Asks the leader to create a session. `origin` is the client that waits for it.
+    /// Asks the leader to create a global session. `origin` is the client that waits for the connect
+    /// response, or `None` if a local session is being upgraded.
     pub fn forward_open(&mut self, id: SessionId, timeout: i32, origin: Option<Origin>, now: Instant) {
         let identities = origin.as_ref().map(|origin| origin.conn.identities()).unwrap_or_default();
         let op = OpCode::CreateSession;
@@ -128,11 +142,13 @@ impl LearnerState {
     }
 }
 
+/// Returns whether `op` is a write other than `closeSession`.
 fn changes_tree(op: OpCode) -> bool {
     op.is_ordered() && !matches!(op, OpCode::CloseSession | OpCode::Sync)
 }
 
-/// Whether the request is well formed. Also collects the positions of the `create2` parts of a multi.
+/// Returns whether the request can be decoded. For a multi, also appends the positions of its `create2` parts
+/// to `create2_parts`.
 fn decodes(op: OpCode, record: &[u8], create2_parts: &mut Vec<usize>) -> bool {
     if op != OpCode::Multi {
         return Decoded::of_record(op, record).is_some();

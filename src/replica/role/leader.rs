@@ -1,8 +1,9 @@
-//! The state of a node that leads: where the client of each session is, and the answers that learners wait for.
+//! The state of a leading node: which server owns each session, and the responses that learners are waiting
+//! for.
 //!
-//! A session has one owner, which is the server that accepted its client last. A write that arrives through another
-//! server was sent before the client moved. It could be applied after the client's newer writes,
-//! so it is refused with `SESSIONMOVED`.
+//! The *owner* of a session is the server that most recently accepted its client. A write that arrives
+//! through any other server was sent before the client moved. Applying it could reorder it after the client's
+//! newer writes, so the leader refuses it with `SESSIONMOVED`.
 
 use crate::limits::LEADER_ENDED_SESSIONS;
 use crate::peer::{Revalidation, Touch};
@@ -12,41 +13,45 @@ use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};
 use crate::zab::leader::SyncOrigin;
 use std::collections::{HashMap, HashSet, VecDeque};
 
-/// Where a session's client is connected.
+/// The server to which a session's client is connected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Owner {
-    /// At the leader itself.
+    /// The client is connected to the leader itself.
     Here,
-    /// At this learner, or at an observer that it relays for. The learner remains the owner if it reconnects.
+    /// The client is connected to this learner, or to an observer for which this learner relays. The learner
+    /// remains the owner if it reconnects to the leader.
     Learner(ServerId),
 }
 
-/// The learner from which a leader has received a request.
+/// The learner from which the leader received a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LearnerLink {
     pub server: ServerId,
-    /// The connection on which the answer has to be sent.
+    /// The connection on which the response must be sent.
     pub link: LinkId,
 }
 
 #[derive(Debug, Default)]
 pub struct LeaderState {
     epoch: u32,
+    /// The owner of each session. The map starts empty in each epoch.
     owners: HashMap<SessionId, Owner>,
-    /// Sessions that ended recently. An unknown session may be a learner's local one, but these are not.
+    /// Global sessions that have ended recently. The leader needs them to distinguish an ended session from a
+    /// learner's local session, since the tracker knows neither.
     ended: HashSet<SessionId>,
-    /// The same sessions, oldest first.
+    /// The sessions in `ended`, oldest first, so that the oldest can be evicted.
     ended_in_order: VecDeque<SessionId>,
-    /// When each learner last reported which of its sessions it has heard from.
+    /// The time at which each learner last reported its active sessions.
     reported: HashMap<ServerId, Instant>,
-    /// Syncs to answer, in order, each with the last transaction that was admitted before it.
+    /// Syncs that need a response, in order, each with the last zxid that was proposed before it.
     syncs: Vec<(SyncOrigin, Zxid)>,
-    /// Answers to learners whose clients want to resume their sessions, in order, each with the last transaction that
-    /// was admitted before it.
+    /// Responses to learners that asked to resume a session, in order, each with the zxid whose commit it
+    /// must follow.
     revalidations: Vec<(LinkId, Revalidation, Zxid)>,
-    /// Whether a request needed a zxid and the epoch had none left.
+    /// Whether a request has needed a zxid after the epoch's counter was used up.
     is_exhausted: bool,
-    /// The membership that reconfigurations are checked against, once it is known.
+    /// The membership that reconfigurations are validated against. `None` until the replication protocol has
+    /// reported it.
     standing: Option<Standing>,
 }
 
@@ -59,7 +64,8 @@ impl LeaderState {
         self.epoch
     }
 
-    /// How long each session has been silent, for the case that this member leads the next epoch too.
+    /// Converts the tracker into a record of how long each session has been inactive. The node uses that
+    /// record if it also leads the next epoch.
     pub fn silence(&self, sessions: Tracker) -> Silence {
         Silence::new(self.epoch, sessions, self.reported.values().copied())
     }
@@ -72,12 +78,14 @@ impl LeaderState {
         self.standing = Some(standing);
     }
 
-    /// Whether `server` owns the session. A session without an owner, as after an election, goes to the first server
-    /// that claims it (`SessionTrackerImpl.checkSession`).
+    /// Returns whether `server` owns the session. If the session has no owner yet, as after an election,
+    /// `server` becomes the owner (`SessionTrackerImpl.checkSession`).
     pub fn claim(&mut self, session: SessionId, server: Owner) -> bool {
         *self.owners.entry(session).or_insert(server) == server || mutant::on("moved-session-writes")
     }
 
+    /// Returns whether a server other than `server` owns the session. Unlike [`LeaderState::claim`], this
+    /// never assigns an owner.
     pub fn is_owned_elsewhere(&self, session: SessionId, server: Owner) -> bool {
         self.owners.get(&session).is_some_and(|owner| *owner != server)
     }
@@ -86,12 +94,14 @@ impl LeaderState {
         self.owners.insert(session, server);
     }
 
-    /// The close of a session has been applied.
+    /// Records that the transaction which closes a global session has been applied.
     pub fn session_ended(&mut self, session: SessionId) {
         self.owners.remove(&session);
         if self.ended.insert(session) {
             self.ended_in_order.push_back(session);
         }
+        // Only requests that a learner forwarded before it saw the close need this set, so old entries can be
+        // dropped.
         if self.ended.len() > LEADER_ENDED_SESSIONS
             && let Some(oldest) = self.ended_in_order.pop_front()
         {
@@ -99,17 +109,17 @@ impl LeaderState {
         }
     }
 
-    /// One of the leader's own local sessions has ended.
+    /// Records that one of the leader's own local sessions has ended.
     pub fn local_session_ended(&mut self, session: SessionId) {
         self.owners.remove(&session);
     }
 
-    /// Whether the session ended recently.
+    /// Returns whether the session is a global session that ended recently.
     pub fn has_ended(&self, session: SessionId) -> bool {
         self.ended.contains(&session) && !mutant::on("ended-session-writes")
     }
 
-    /// Restarts the timeouts of the sessions that a learner has heard from.
+    /// Restarts the timeouts of the sessions that the learner `server` reports as active.
     pub fn touch(&mut self, sessions: &mut Tracker, server: ServerId, touches: &[Touch], now: Instant) {
         if mutant::on("touches-unheard") {
             return;
@@ -120,8 +130,8 @@ impl LeaderState {
         }
     }
 
-    /// A learner's client wants to resume a session (`Leader.revalidateSession`). Returns true if the session is alive;
-    /// the learner then owns it.
+    /// Handles a learner's request to resume a session (`Leader.revalidateSession`). If the session is alive,
+    /// restarts its timeout, makes the learner its owner and returns true.
     pub fn revalidate(
         &mut self,
         sessions: &mut Tracker,
@@ -136,8 +146,10 @@ impl LeaderState {
         valid
     }
 
-    /// Queues the answer to a revalidation, to be sent directly after the commit of `after`.
+    /// Queues the response to a revalidation, to be sent directly after the commit of `after`.
     pub fn queue_revalidation(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
+        // If the epoch has no zxid left, the session move may not have been logged. The client must not be
+        // accepted without that record, so no response is sent before the leader steps down.
         if !self.is_exhausted {
             self.revalidations.push((link, answer, after));
         }
@@ -147,9 +159,10 @@ impl LeaderState {
         into.append(&mut self.revalidations);
     }
 
-    /// Queues the answer to a sync, which follows the commit of `after`.
+    /// Queues the response to a sync, to be sent after the commit of `after`.
     pub fn queue_sync(&mut self, origin: SyncOrigin, after: Zxid) {
-        // When the epoch has no zxid left, requests are dropped, and a sync must not overtake them.
+        // Once the epoch has no zxid left, forwarded writes are dropped. Answering a later sync would let it
+        // overtake them.
         if !self.is_exhausted {
             self.syncs.push((origin, after));
         }
@@ -163,14 +176,16 @@ impl LeaderState {
         self.is_exhausted = true;
     }
 
-    /// Whether the leader must step down because its epoch has no zxid left.
+    /// Returns whether the leader must step down because its epoch has no zxid left.
     pub fn is_exhausted(&self) -> bool {
         self.is_exhausted
     }
 }
 
-/// Restarts the timeout of a global session. Returns false if there is no such session, or if it is closing.
+/// Restarts the timeout of a global session, using the timeout value in `touch`. Returns false if there is no
+/// such session or if it is closing.
 fn renew(sessions: &mut Tracker, touch: &Touch, now: Instant) -> bool {
+    // A local session of the leader cannot be used through another server.
     sessions.get(touch.session).is_some_and(|session| !session.is_local)
         && sessions.retime(touch.session, touch.timeout.max(0).unsigned_abs(), now).is_some()
 }

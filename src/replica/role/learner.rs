@@ -1,12 +1,15 @@
-//! The state of a follower or observer: what its clients wait for, session by session (`CommitProcessor`).
+//! The state of a follower or observer: the requests that its clients are waiting for, in one queue per
+//! session. This corresponds to ZooKeeper's `CommitProcessor`.
 //!
-//! The entries of a session leave its queue in the order in which they came. Sessions do not wait for each other, and a
-//! session with nothing in flight has no queue.
+//! The requests of a session leave its queue in arrival order, so a read that follows a write waits until
+//! that write has been applied. Sessions do not wait for each other, and a session with no request in flight
+//! has no queue.
 //!
-//! A proposal belongs to the oldest write of its session that has no proposal yet, if the xid and the type match. This
-//! is sufficient because both the link and the leader preserve order. The match is made when the proposal arrives and
-//! not when it is committed: a transaction that was proposed before the session moved here can then not be mistaken for
-//! a request that the client sent here with the same xid.
+//! A proposal is *matched* to the oldest write of its session that has no proposal yet, provided that the xid
+//! and the type agree. No other write needs to be considered, because both the link and the leader preserve
+//! order. The match is made when the proposal arrives rather than when it is committed. Otherwise a
+//! transaction that was proposed before the session moved to this server could be mistaken for a newer
+//! request with the same xid.
 
 use crate::auth::Identities;
 use crate::error::Code;
@@ -21,33 +24,35 @@ use crate::types::{Instant, SessionId, Zxid, mutant};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
-/// The number of emptied queues that are kept for reuse.
+/// The maximum number of empty queues that are kept so that their allocations can be reused.
 const SPARE_QUEUES: usize = 64;
 
 /// A message for the leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ToLeader {
-    /// A client's write or sync with the identities of its connection: a REQUEST packet.
+    /// A client's write or sync, with the identities of its connection. Sent as a REQUEST packet.
     Request(Forwarded, Identities),
-    /// A client wants to resume its session: a REVALIDATE packet.
+    /// A request to resume a client's session on this server. Sent as a REVALIDATE packet.
     Revalidate(Touch),
 }
 
 /// A request in the queue of its session.
 #[derive(Debug)]
 pub enum Waiting {
-    /// A forwarded write. The upgrade of a local session has no `origin`, because no client asked for it.
+    /// A forwarded write. `origin` is `None` for the upgrade of a local session, because no client requested
+    /// it.
     Write { op: OpCode, xid: i32, origin: Option<Origin>, received: Instant },
-    /// A forwarded sync. It is `done` when the leader has answered and the tree has caught up.
+    /// A forwarded sync. `done` is set once the leader has responded and the tree has caught up.
     Sync { number: u64, request: Request, done: bool },
-    /// A request that this server answers.
+    /// A request that this server answers itself once all earlier requests of the session are done.
     Read(Request),
-    /// A request that this server refuses.
+    /// A request that this server refuses with the given code once all earlier requests of the session are
+    /// done.
     Refused(Request, Code),
 }
 
 impl Waiting {
-    /// The connection that sent this entry, if it is a write.
+    /// Returns the connection that sent this request, if the request is a client's write.
     pub fn writer(&self) -> Option<&Arc<Conn>> {
         match self {
             Waiting::Write { origin, .. } => origin.as_ref().map(|origin| &origin.conn),
@@ -55,8 +60,10 @@ impl Waiting {
         }
     }
 
-    /// The request as it arrived. The creation of a session is never submitted again; the error is the connection that
-    /// waits for it, if any.
+    /// Converts the entry back into the original request, so that it can be resubmitted after a hold.
+    ///
+    /// A request to create a session is never resubmitted. In that case this returns an error with the
+    /// connection that was waiting for the session, if there is one.
     pub fn into_request(self) -> Result<Request, Option<Arc<Conn>>> {
         match self {
             Waiting::Write { origin, received, .. } => {
@@ -68,15 +75,17 @@ impl Waiting {
     }
 }
 
+/// The requests in flight of one session, oldest first.
 #[derive(Debug, Default)]
 struct Queue {
     entries: VecDeque<Waiting>,
-    /// The number of entries at the front among which every write has its proposal.
+    /// The length of the prefix of `entries` in which every write has been matched to a proposal. The search
+    /// for the next match starts after this prefix.
     matched: usize,
 }
 
 impl Queue {
-    /// The position of the last write that has its proposal.
+    /// Returns the position of the last write that has been matched to a proposal.
     fn last_proposed(&self) -> Option<usize> {
         self.entries.range(..self.matched).rposition(|entry| matches!(entry, Waiting::Write { .. }))
     }
@@ -84,24 +93,28 @@ impl Queue {
 
 #[derive(Debug, Default)]
 pub struct LearnerState {
-    /// The epoch of the leader, once the learner is in sync with it.
+    /// The leader's epoch, once this learner is in sync with the leader and serves clients.
     serving_epoch: Option<u32>,
     queues: HashMap<SessionId, Queue>,
-    /// The number of entries in all queues.
+    /// The total number of entries in all queues.
     waiting: usize,
-    /// Sessions that had more answers ready than a step could give.
+    /// Sessions with requests that are ready to be answered but were left for a later step.
     postponed: VecDeque<SessionId>,
-    /// Syncs in the order in which they were forwarded. The leader's answers do not name them, and come in this order.
+    /// The session and number of each forwarded sync, oldest first. The leader's responses do not identify a
+    /// sync, so they are matched by this order.
     syncs: VecDeque<(SessionId, u64)>,
-    /// For each sync that the leader has answered, the zxid that the tree has to reach.
+    /// For each sync that the leader has responded to, the zxid that the tree must reach before the client
+    /// gets its reply.
     answered_syncs: VecDeque<Zxid>,
     last_sync_number: u64,
-    /// Connections that wait for the leader's answer about a session, oldest first, with the timeouts they asked for.
+    /// For each session, the connections that are waiting for the leader's permission to resume it, oldest
+    /// first, each with its negotiated timeout in milliseconds.
     renewals: BTreeMap<SessionId, VecDeque<(Arc<Conn>, u32)>>,
-    /// Sessions that were heard from since the last report to the leader, and whose connection has closed.
+    /// Sessions that were active since the last report to the leader but whose connection has closed, with
+    /// their timeouts.
     disconnected: BTreeMap<SessionId, i32>,
-    /// The time of the last report of active sessions to the leader. `None` after the leader was lost, because that
-    /// report may not have arrived.
+    /// The time of the last report of active sessions to the leader, in milliseconds of the monotonic clock.
+    /// `None` after the leader was lost, because that report may not have arrived.
     reported_ms: Option<u64>,
     to_leader: Vec<ToLeader>,
     spare: Vec<VecDeque<Waiting>>,
@@ -112,7 +125,7 @@ impl LearnerState {
         LearnerState { reported_ms: Some(now.millis()), ..LearnerState::default() }
     }
 
-    /// Whether the learner is in sync with its leader and accepts clients.
+    /// Returns whether the learner is in sync with its leader and accepts clients.
     pub fn is_serving(&self) -> bool {
         self.serving_epoch.is_some()
     }
@@ -125,17 +138,19 @@ impl LearnerState {
         self.serving_epoch = Some(epoch);
     }
 
-    /// The number of requests in all queues.
+    /// Returns the total number of requests in all queues.
     pub fn waiting(&self) -> usize {
         self.waiting
     }
 
-    /// The metrics of a session's queue.
+    /// Returns the length of a session's queue and the number of queues, for metrics.
     pub fn figures(&self, session: SessionId) -> SessionQueue {
         let requests = self.queues.get(&session).map_or(0, |queue| queue.entries.len());
         SessionQueue { requests, sessions: self.queues.len(), reads_after: 0 }
     }
 
+    /// Appends the pending messages for the leader to `into`. They are kept back while the learner is not
+    /// serving.
     pub fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
         if self.is_serving() {
             into.append(&mut self.to_leader);
@@ -146,7 +161,8 @@ impl LearnerState {
         self.to_leader.push(ToLeader::Request(request, identities));
     }
 
-    /// Whether the session has a request in flight, so that its next one has to wait.
+    /// Returns whether the session has a request in flight, in which case its next request must be queued
+    /// too.
     pub fn is_waiting(&self, session: SessionId) -> bool {
         self.queues.contains_key(&session) && !mutant::on("learner-read-overtakes")
     }
@@ -167,18 +183,22 @@ impl LearnerState {
         self.push(session, Waiting::Write { op: origin.op, xid: origin.xid, origin: Some(origin), received });
     }
 
-    /// Queues a sync and remembers its position among the syncs of all sessions.
+    /// Queues a sync, and records its position among the forwarded syncs of all sessions.
     pub(super) fn push_sync(&mut self, session: SessionId, request: Request) {
         self.last_sync_number += 1;
         self.syncs.push_back((session, self.last_sync_number));
         self.push(session, Waiting::Sync { number: self.last_sync_number, request, done: false });
     }
 
-    /// Assigns a proposal to the write that waits for it. Returns false if no client of this learner does.
+    /// Matches a proposal to the queued write that caused it. Returns false if the proposal does not belong
+    /// to a request from this learner.
     pub fn match_proposal(&mut self, header: &TxnHeader) -> bool {
         let Some(queue) = self.queues.get_mut(&SessionId(header.client_id)) else { return false };
+        // Skip entries that get no proposal, and compare only the first unmatched write. Proposals arrive in
+        // the order of the writes, so a later write cannot match before this one.
         while let Some(entry) = queue.entries.get(queue.matched) {
             if let Waiting::Write { op, xid, .. } = entry {
+                // A write that the leader refused comes back as an error transaction with the same xid.
                 let matches =
                     *xid == header.cxid && (header.kind == op.number() || header.kind == kind::ERROR);
                 queue.matched += usize::from(matches);
@@ -189,26 +209,28 @@ impl LearnerState {
         false
     }
 
-    /// Notes that all writes of the session have their proposals.
+    /// Marks every queued write of the session as matched to a proposal.
     pub(super) fn match_all(&mut self, session: SessionId) {
         if let Some(queue) = self.queues.get_mut(&session) {
             queue.matched = queue.entries.len();
         }
     }
 
-    /// Undoes the last match of a session, because that proposal has been removed from the history.
+    /// Undoes the most recent match of a session, because its proposal has been truncated from the history.
     pub fn unmatch_proposal(&mut self, session: SessionId) {
         if let Some(queue) = self.queues.get_mut(&session) {
             queue.matched = queue.last_proposed().unwrap_or(0);
         }
     }
 
-    /// Takes the first entry of a session, whether it is ready or not.
+    /// Removes and returns the first entry of a session's queue, whether or not it is ready.
     pub fn pop(&mut self, session: SessionId) -> Option<Waiting> {
         let queue = self.queues.get_mut(&session)?;
         let entry = queue.entries.pop_front()?;
         queue.matched = queue.matched.saturating_sub(1);
         self.waiting -= 1;
+        // Remove an empty queue, because the existence of a queue is what makes the session's next request
+        // wait.
         if queue.entries.is_empty()
             && let Some(empty) = self.queues.remove(&session)
             && self.spare.len() < SPARE_QUEUES
@@ -218,7 +240,7 @@ impl LearnerState {
         Some(entry)
     }
 
-    /// The first entry of a session, if it is a read.
+    /// Returns the first entry of a session's queue, if it is a read.
     pub fn first_read(&mut self, session: SessionId) -> Option<&mut Request> {
         match self.queues.get_mut(&session)?.entries.front_mut()? {
             Waiting::Read(request) => Some(request),
@@ -226,13 +248,14 @@ impl LearnerState {
         }
     }
 
-    /// Whether the first entry of a session can be answered now.
+    /// Returns whether the first entry of a session's queue can be answered now. A write is never ready,
+    /// because it is answered when its transaction is applied.
     pub fn is_ready(&self, session: SessionId) -> bool {
         let first = self.queues.get(&session).and_then(|queue| queue.entries.front());
         !matches!(first, None | Some(Waiting::Write { .. } | Waiting::Sync { done: false, .. }))
     }
 
-    /// Leaves the ready entries of a session for a later step.
+    /// Schedules the ready entries of a session to be answered in a later step.
     pub fn postpone(&mut self, session: SessionId) {
         self.postponed.push_back(session);
     }
@@ -246,20 +269,23 @@ impl LearnerState {
         self.postponed.pop_front()
     }
 
-    /// The leader has answered a sync. Its client gets the reply when the tree has reached `zxid`.
+    /// Records the leader's response to the oldest unanswered sync. The client gets its reply when the tree
+    /// has reached `zxid`.
     pub fn sync_answered(&mut self, zxid: Zxid) {
         self.answered_syncs.push_back(zxid);
     }
 
-    /// The zxid that the tree has to reach for the oldest answered sync.
+    /// Returns the zxid that the tree must reach for the oldest sync that the leader has responded to.
     pub fn next_sync(&self) -> Option<Zxid> {
         self.answered_syncs.front().copied()
     }
 
-    /// Marks the oldest answered sync as done, and returns its session.
+    /// Marks the oldest sync that the leader has responded to as done, and returns its session.
     pub fn complete_sync(&mut self) -> Option<SessionId> {
         self.answered_syncs.pop_front();
         let (session, completed) = self.syncs.pop_front()?;
+        // The sync may already have left its queue. If a later write of the same session commits first, that
+        // commit answers the sync too. Searching by number avoids marking a different sync in that case.
         for entry in &mut self.queues.get_mut(&session)?.entries {
             if let Waiting::Sync { number, done, .. } = entry
                 && *number == completed
@@ -270,13 +296,14 @@ impl LearnerState {
         Some(session)
     }
 
-    /// Asks the leader whether `conn` may resume a session.
+    /// Asks the leader whether `conn` may resume `session`.
     pub fn revalidate(&mut self, session: SessionId, timeout_ms: u32, conn: Arc<Conn>) {
         self.renewals.entry(session).or_default().push_back((conn, timeout_ms));
         self.to_leader.push(ToLeader::Revalidate(Touch { session, timeout: on_the_wire(timeout_ms) }));
     }
 
-    /// Takes the connection that has waited longest for an answer about this session, and the timeout it asked for.
+    /// Removes and returns the connection that has waited longest for the revalidation of `session`, together
+    /// with its negotiated timeout.
     pub fn pop_renewal(&mut self, session: SessionId) -> Option<(Arc<Conn>, u32)> {
         let queue = self.renewals.get_mut(&session)?;
         let first = queue.pop_front();
@@ -286,8 +313,9 @@ impl LearnerState {
         first
     }
 
-    /// Keeps a closed connection's session for the next report, if its client was heard from since the last one. The
-    /// session must live for its full timeout after the client's last request.
+    /// Remembers the session of a closed connection for the next report to the leader, if the client was
+    /// active since the last report. Without this, the leader would miss the client's last activity and could
+    /// expire the session too early.
     pub fn connection_closed(&mut self, conn: &Conn) {
         if let Some(session) = conn.session()
             && !session.is_local()
@@ -297,9 +325,11 @@ impl LearnerState {
         }
     }
 
-    /// The global sessions that were heard from since the last call, sorted by id.
+    /// Returns the global sessions that have been active since the last call, sorted by id.
     pub fn touches<'a>(&mut self, conns: impl Iterator<Item = &'a Arc<Conn>>, now: Instant) -> Vec<Touch> {
         let reported = self.reported_ms.replace(now.millis());
+        // After the leader was lost, it is unknown which reports arrived. Report every session that was
+        // active within its own timeout.
         let since = |session: &Session| {
             reported.unwrap_or_else(|| now.millis().saturating_sub(session.timeout_ms().into()))
         };
@@ -310,13 +340,15 @@ impl LearnerState {
             .collect();
         let disconnected = std::mem::take(&mut self.disconnected).into_iter();
         heard.extend(disconnected.map(|(session, timeout)| Touch { session, timeout }));
-        // The sort is stable, so a session that has reconnected is reported with the timeout of its new connection.
+        // The sort is stable and open connections come first, so a session that has reconnected is reported
+        // with the timeout of its new connection.
         heard.sort_by_key(|touch| touch.session);
         heard.dedup_by_key(|touch| touch.session);
         heard
     }
 
-    /// Stops serving, and forgets the syncs and revalidations that the lost leader was to answer. The queues stay.
+    /// Stops serving after the leader was lost. Forgets unsent messages and the syncs and revalidations that
+    /// were waiting for that leader, but keeps the session queues.
     pub fn suspend(&mut self) {
         self.reported_ms = None;
         self.serving_epoch = None;
@@ -326,13 +358,15 @@ impl LearnerState {
         self.to_leader.clear();
     }
 
-    /// Removes the entries of each session that follow its last proposed write. They are ordered by session, so that equal
-    /// inputs give equal outputs.
+    /// Removes and returns, for each session, the entries after its last write that has a proposal. The
+    /// result is sorted by session so that the order is deterministic.
     pub fn take_unproposed(&mut self) -> Vec<Waiting> {
         let mut queues: Vec<_> = self.queues.iter_mut().collect();
         queues.sort_unstable_by_key(|(session, _)| **session);
         let mut taken = Vec::new();
         for (_, queue) in queues {
+            // The entries up to the last matched write stay queued. They are answered in order when that
+            // write's transaction is applied.
             queue.matched = queue.last_proposed().map_or(0, |position| position + 1);
             taken.extend(queue.entries.drain(queue.matched..));
         }
@@ -341,8 +375,8 @@ impl LearnerState {
         taken
     }
 
-    /// Stops serving and empties all queues. Returns the connection of each request, ordered by session so that equal
-    /// inputs give equal outputs.
+    /// Stops serving and empties all queues. Returns the connection of each removed request, once per
+    /// request, sorted by session so that the order is deterministic.
     pub fn stop(&mut self) -> Vec<Arc<Conn>> {
         self.suspend();
         self.postponed.clear();
@@ -361,6 +395,7 @@ impl LearnerState {
     }
 }
 
+/// Converts a timeout to the signed 32-bit value that the peer protocol uses.
 fn on_the_wire(timeout_ms: u32) -> i32 {
     i32::try_from(timeout_ms).unwrap_or(i32::MAX)
 }

@@ -1,4 +1,5 @@
-//! The roles of a node. A role owns the state that only it needs, so none of that outlives the role.
+//! The roles of a node. State that only one role needs is stored in that role's variant, so it is dropped
+//! when the role ends.
 
 mod forward;
 mod leader;
@@ -11,13 +12,15 @@ use crate::types::ServerRole;
 
 #[derive(Debug)]
 pub enum RoleState {
-    /// A standalone server commits what is durable on its own disk. It never has another role.
+    /// A standalone server, which commits a transaction as soon as it is durable on its own disk. It never
+    /// changes its role.
     Standalone,
-    /// There is no leader, and no client is served.
+    /// The member has no leader and serves no clients.
     Looking,
-    /// There is no leader, and clients that accept read-only mode are served.
+    /// The member has no leader and serves only clients that accept read-only mode.
     ReadOnly,
-    /// A follower or an observer. A node that holds its connections between two roles has this state too.
+    /// A follower or an observer. A node also has this state while it holds its connections between two
+    /// roles.
     Learning(Box<LearnerState>),
     Leading(Box<LeaderState>),
 }
@@ -33,7 +36,7 @@ impl RoleState {
         }
     }
 
-    /// The role that metrics report for applied transactions. An observer counts as a follower.
+    /// Returns the role under which metrics report applied transactions. An observer counts as a follower.
     pub fn for_metrics(&self) -> ServerRole {
         match self {
             RoleState::Leading(_) => ServerRole::Leader,
@@ -42,7 +45,8 @@ impl RoleState {
         }
     }
 
-    /// The epoch of the established leader under which the node serves, which may be the node itself.
+    /// Returns the epoch in which the node is serving, as the leader or as a learner. Returns `None` if it is
+    /// not serving under an established leader.
     pub fn serving_epoch(&self) -> Option<u32> {
         match self {
             RoleState::Leading(leader) => Some(leader.epoch()),
@@ -51,7 +55,7 @@ impl RoleState {
         }
     }
 
-    /// Whether the node turns requests into transactions.
+    /// Returns whether the node turns requests into transactions itself.
     pub fn proposes(&self) -> bool {
         matches!(self, RoleState::Standalone | RoleState::Leading(_))
     }
@@ -84,13 +88,13 @@ impl RoleState {
         if let RoleState::Learning(learner) = self { Some(learner) } else { None }
     }
 
-    /// Whether [`Task::HeldReads`](super::work::Task::HeldReads) has work.
+    /// Returns whether [`Task::HeldReads`](super::work::Task::HeldReads) has work to do.
     #[inline]
     pub fn has_held_reads(&self) -> bool {
         self.learner().is_some_and(LearnerState::has_postponed)
     }
 
-    /// The number of requests in the sessions' queues of a learner.
+    /// Returns the number of requests in a learner's session queues, or 0 in any other role.
     pub fn waiting_requests(&self) -> usize {
         self.learner().map_or(0, LearnerState::waiting)
     }

@@ -1,13 +1,16 @@
-//! Connect requests, which open or resume a session (`ZooKeeperServer.processConnectRequest`).
+//! Handles connect requests, which create or resume a session (`ZooKeeperServer.processConnectRequest`).
 //!
 //! # Invariants
 //!
-//! * A client that has seen a later zxid than this server is refused, because it would go back in time. The exception is a
-//!   zxid of an earlier epoch that a restore or a promotion has discarded.
-//! * A client learns of its new session only after the session's transaction is applied.
-//! * A session is handed over only to a client that knows its password. The connection that holds it is not touched
-//!   before that is proven.
-//! * In an ensemble, a client resumes a global session only after the [record](super::moves) of that is committed.
+//! * A client that has seen a later zxid than this server is refused, because it would otherwise see an older
+//!   state than before. The exception is a zxid from an earlier epoch that was discarded by a restore or by
+//!   the promotion of the second site.
+//! * A client receives the id of a new global session only after the transaction that creates the session has
+//!   been applied.
+//! * Only a client that presents a session's password can resume the session. The connection that currently
+//!   holds the session is not affected until the password has been verified.
+//! * In an ensemble, a client resumes a global session only after the [transaction that records the
+//!   move](super::moves) has been committed.
 
 use super::disconnect;
 use crate::error::Code;
@@ -26,6 +29,8 @@ use std::sync::Arc;
 
 const TAKEN_OVER: &str = "its session was taken over by another connection";
 
+/// Handles a connect request: refuses the client, creates a new session for it, or resumes its existing
+/// session.
 pub fn connect(
     cx: &mut Context<'_>,
     admitter: &mut Admitter,
@@ -38,8 +43,9 @@ pub fn connect(
         return cx.drop_conn(&conn, why);
     }
     let config = &cx.shared.config;
-    // Not `clamp`, which panics when an operator's minimum is above the maximum.
+    // `clamp` would panic if the configured minimum is greater than the maximum.
     let timeout = request.timeout.max(config.min_session_timeout).min(config.max_session_timeout);
+    // Old clients do not send the read-only flag, and the response to them must not contain it either.
     conn.wants_read_only_byte(request.read_only.is_some());
     if request.session_id == 0 {
         open(cx, admitter, applier, conn, timeout);
@@ -48,7 +54,8 @@ pub fn connect(
     }
 }
 
-/// Why this server cannot serve the client. Such a client gets no reply, and tries another server.
+/// Returns the reason why this server cannot serve the client, if there is one. Such a client is disconnected
+/// without a response, which makes it try another server.
 fn reason_to_refuse(cx: &Context<'_>, applier: &Applier, request: &ConnectRequest) -> Option<&'static str> {
     let serves = match &*cx.role {
         RoleState::Standalone | RoleState::Leading(_) | RoleState::ReadOnly => applier.divergence().is_none(),
@@ -56,48 +63,58 @@ fn reason_to_refuse(cx: &Context<'_>, applier: &Applier, request: &ConnectReques
         RoleState::Looking => false,
     };
     let store = cx.shared.store();
-    // The history with which a leader was established is final, and a serving member has it unless it is still applying
-    // it. A later zxid of an earlier epoch was given up by a restore or a promotion, so no other member has it either.
-    // Refusing such clients would lock them out until the first write, which may have to come from one of them.
+    // Once this member has applied the history with which the current leader was established, it has every
+    // surviving transaction of earlier epochs. If a client has seen a later zxid from one of those epochs, a
+    // restore or a promotion has discarded that transaction, and no other member has it either. So compare
+    // against at least the start of the current epoch. Otherwise such clients would be locked out until the
+    // first write of this epoch, which may have to come from one of them.
     let epoch = cx.role.serving_epoch().filter(|_| !applier.has_commits(cx.role));
     let epoch_start = epoch.map_or(Zxid::ZERO, |epoch| Zxid::new(epoch, 0));
     let reached = store.tree.last_zxid().max(epoch_start);
     if !serves {
-        Some("this server has no leader, or is not up to date yet; it must try another one")
+        Some("this server has no leader or is not up to date yet; the client must try another server")
     } else if request.last_zxid_seen > reached.0 && !mutant::on("lagging-server-taken") {
-        Some("it has seen a later zxid than this server; it must try another one")
+        Some("the client has seen a later zxid than this server has; the client must try another server")
     } else if !cx.role.is_read_only() {
         None
     } else if request.read_only != Some(true) {
-        Some("this server only reads while it has no leader, and the client wants to write")
+        Some("this server is in read-only mode because it has no leader, and the client does not accept \
+             read-only mode")
     } else if store.sessions.contains_key(&request.session_id) {
-        Some("this server only reads while it has no leader, and cannot renew the ensemble's sessions")
+        // Only a leader can renew a global session. Disconnect the client without reporting the session as
+        // expired, because it may still be alive in the rest of the ensemble.
+        Some("this server is in read-only mode because it has no leader, and cannot resume a global session")
     } else {
         None
     }
 }
 
+/// Creates a new session for `conn`.
 fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, conn: Arc<Conn>, timeout: i32) {
     let shared = cx.shared;
     let now = cx.now.mono;
     let id = unused_id(cx);
     let timeout_ms = timeout.max(0).unsigned_abs();
     conn.login.set_new_session();
+    // A local session needs no transaction, so the client gets its response immediately.
     if shared.config.local_sessions {
         let session = shared.sessions.lock().track_local(id, timeout_ms, now);
         shared.note(&Event::Session { id, what: SessionEvent::Opened, conn: Some(&conn) });
         return attach(cx, conn, session, applier.committed());
     }
     if cx.role.is_read_only() {
-        // A global session needs a transaction. ZooKeeper refuses it with an ordinary reply, not a connect response.
+        // A global session needs a transaction, which a read-only server cannot make. ZooKeeper reports this
+        // with an ordinary error reply instead of a connect response.
         let zxid = shared.store().tree.last_zxid();
         conn.push(|out| error_reply(out, 0, zxid, Code::NotReadOnly));
         conn.close_after_flush();
         return cx.wakeups.add(&conn);
     }
+    // The connect response for a global session is sent when its `createSession` transaction is applied.
     let origin = Origin::new(conn.clone(), 0, OpCode::CreateSession);
     cx.sessions.set_holder(id, conn.clone(), applier.committed());
     if let Some(learner) = cx.role.learner_mut() {
+        // The leader tracks the timeout. The learner only records the client's activity and reports it.
         conn.set_session(Session::held(id, timeout_ms, now));
         shared.begin_flight(&conn, 0);
         return learner.forward_open(id, timeout, Some(origin), now);
@@ -109,7 +126,8 @@ fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, co
     admitter.open_session(cx, applier, id, timeout, Source::Client(origin));
 }
 
-/// Ids begin with the time of the start, so they can collide with older sessions if the clock was set back.
+/// Returns a session id that is not in use. Ids are derived from the server's start time, so they can collide
+/// with those of existing sessions if the clock was set back.
 fn unused_id(cx: &mut Context<'_>) -> SessionId {
     loop {
         let id = cx.sessions.next_id();
@@ -120,6 +138,7 @@ fn unused_id(cx: &mut Context<'_>) -> SessionId {
     }
 }
 
+/// Resumes an existing session on `conn`, or tells the client that the session has expired.
 fn resume(
     cx: &mut Context<'_>,
     admitter: &mut Admitter,
@@ -128,28 +147,37 @@ fn resume(
     request: &ConnectRequest,
     timeout_ms: u32,
 ) {
+    // Verify the password first, so that a wrong one neither restarts the timeout nor affects the session's
+    // current connection.
     let Some(id) = proven_session(request) else {
         return refuse(cx, &conn, SessionId(request.session_id));
     };
+    // This succeeds only if this server tracks the session and the session is not closing.
     let tracked = cx.shared.sessions.lock().retime(id, timeout_ms, cx.now.mono);
     if let Some(session) = tracked {
         if let Some(leader) = cx.role.leader_mut() {
+            // From now on, writes of this session that arrive through a learner are refused.
             leader.set_owner(id, Owner::Here);
             if !session.is_local() {
+                // Close the old connection before the move is proposed, so that none of its requests can be
+                // ordered after the move. The new connection gets its response when the move is applied.
                 disconnect(cx, id, TAKEN_OVER);
                 return record_move(cx, admitter, applier, id, timeout_ms, Source::Resumes(conn, session));
             }
         }
+        // A local session, or any session on a standalone server, cannot be connected to another member, so
+        // there is no move to record.
         take_over(cx, conn, session, applier.committed());
     } else if let Some(learner) = cx.role.learner_mut() {
-        // A learner tracks only its local sessions. Only the leader knows whether a global one is alive.
+        // A learner tracks only its local sessions. It has to ask the leader whether a global session is
+        // still alive.
         learner.revalidate(id, timeout_ms, conn);
     } else {
         refuse(cx, &conn, id);
     }
 }
 
-/// On a leader: decides whether a learner's client may resume its session.
+/// Decides, on the leader, whether a learner's client may resume its session, and queues the response.
 pub fn revalidate(
     cx: &mut Context<'_>,
     admitter: &mut Admitter,
@@ -161,15 +189,20 @@ pub fn revalidate(
     let session = touch.session;
     let valid = leader.revalidate(&mut cx.shared.sessions.lock(), from.server, touch, cx.now.mono);
     if valid {
-        disconnect(cx, session, "its session continued at another server");
+        // If the client was connected to the leader, that connection is now stale. Learners close their stale
+        // connections when they apply the move.
+        disconnect(cx, session, "its session was resumed on another server");
         record_move(cx, admitter, applier, session, touch.timeout.max(0).unsigned_abs(), Source::Elsewhere);
     }
+    // Send the response only after the last proposal, which includes the move, has been committed. Every
+    // future leader then has the move in its history before the client can send a new request.
     if let Some(leader) = cx.role.leader_mut() {
         leader.queue_revalidation(from.link, Revalidation { session, valid }, cx.proposer.last());
     }
 }
 
-/// Proposes what the next leader has to know about a resumed session.
+/// Proposes the transactions that a future leader needs to know about a resumed session: its timeout, if that
+/// has grown, and the move itself.
 fn record_move(
     cx: &mut Context<'_>,
     admitter: &mut Admitter,
@@ -178,8 +211,9 @@ fn record_move(
     timeout_ms: u32,
     source: Source,
 ) {
-    // A client trusts its session for as long as the timeout that it was just granted allows. The next leader only has the
-    // timeout in the log, and must not expire the session earlier. Creating a session that exists changes its timeout.
+    // The client relies on the timeout that it has just been granted, but a future leader knows only the
+    // timeout in the log. If the new timeout is longer it must be logged, or that leader could expire the
+    // session too early. A `createSession` transaction for an existing session updates its timeout.
     let timeout = i32::try_from(timeout_ms).unwrap_or(i32::MAX);
     let is_longer = cx.shared.store().sessions.get(&id.0).is_some_and(|logged| timeout > *logged);
     if is_longer {
@@ -188,23 +222,26 @@ fn record_move(
     admitter.propose_move(cx, applier, id, source);
 }
 
-/// On a learner: completes the connect request that waited for this answer of the leader. The answer directly follows
-/// the commit of `committed`.
+/// Completes, on a learner, the connect request that was waiting for the leader's revalidation response.
+/// `committed` is the last zxid that was committed before the response arrived.
 pub fn revalidated(cx: &mut Context<'_>, answer: Revalidation, committed: Zxid) {
     let id = answer.session;
     let Some((conn, timeout_ms)) = cx.role.learner_mut().and_then(|learner| learner.pop_renewal(id)) else {
         return;
     };
     if answer.valid {
+        // The move is committed, but this learner may not have applied it yet. Passing `committed` prevents
+        // that transaction from closing the new connection when it is applied.
         take_over(cx, conn, Session::held(id, timeout_ms, cx.now.mono), committed);
     } else {
         refuse(cx, &conn, id);
     }
 }
 
-/// Moves a session to a new connection, and closes the one that held it on this server. Only a move that is
-/// recorded after `since` takes the session away again.
+/// Moves a session to `conn`, sends the connect response, and closes the connection that previously held the
+/// session on this server. Only a move with a zxid after `since` will disconnect `conn` again.
 pub fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
+    // The connection may have closed while the move was being committed.
     if conn.phase() == Phase::Closed {
         return;
     }
@@ -216,6 +253,7 @@ pub fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, s
     attach(cx, conn, session, since);
 }
 
+/// Makes `conn` the holder of the session and sends it the connect response.
 fn attach(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
     let id = session.id;
     conn.set_session(session);
@@ -224,7 +262,8 @@ fn attach(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Z
     cx.sessions.set_holder(id, conn, since);
 }
 
-/// Reports the session as expired, whether it is unknown or the password is wrong.
+/// Tells the client that its session has expired, and closes the connection. An unknown session and a wrong
+/// password get the same response.
 fn refuse(cx: &mut Context<'_>, conn: &Arc<Conn>, id: SessionId) {
     cx.shared.note(&Event::Session { id, what: SessionEvent::Refused, conn: Some(conn) });
     conn.push(|out| ConnectResponse::refused(conn.read_only_byte()).encode(out));
@@ -232,7 +271,7 @@ fn refuse(cx: &mut Context<'_>, conn: &Arc<Conn>, id: SessionId) {
     cx.wakeups.add(conn);
 }
 
-/// Queues the response that establishes the session, and returns its size.
+/// Queues the connect response that establishes the session, and returns its size in bytes.
 pub fn send_response(conn: &Conn, id: SessionId, read_only: bool) -> usize {
     let timeout = conn.session().map_or(0, |session| session.timeout_ms());
     let response = ConnectResponse {
@@ -246,18 +285,21 @@ pub fn send_response(conn: &Conn, id: SessionId, read_only: bool) -> usize {
         response.encode(out);
         out.len() - before
     });
+    // A connection that was closed in the meantime must stay closed.
     if conn.phase() == Phase::Connecting {
         conn.set_phase(Phase::Established);
     }
     queued.unwrap_or(0)
 }
 
-/// The session that a client asks for, if the client knows its password.
+/// Returns the id of the session that the client wants to resume, if the request has the right password for
+/// it.
 pub fn proven_session(request: &ConnectRequest) -> Option<SessionId> {
     let id = SessionId(request.session_id);
     constant_time_eq(&request.password, &password(id)).then_some(id)
 }
 
+/// Compares two byte strings in a time that does not depend on where they differ.
 fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |difference, (x, y)| difference | (x ^ y)) == 0
 }

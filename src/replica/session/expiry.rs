@@ -1,12 +1,14 @@
-//! Closes silent sessions, and deletes empty containers and expired TTL nodes (`ContainerManager`).
+//! Closes sessions that have timed out, and deletes empty containers and expired TTL nodes (ZooKeeper's
+//! `ContainerManager`).
 //!
 //! # Invariants
 //!
-//! * Expiry is a transaction like any other, proposed by the leader on its own monotonic clock. A learner only expires
-//!   its local sessions.
-//! * A step examines a bounded number of sessions and znodes, and proposes a bounded number of transactions.
-//! * Only a bounded number of these closes and deletes is in flight, so that a client's write never waits for
-//!   thousands of them.
+//! * Only the leader or a standalone server decides that a global session has expired, using its own
+//!   monotonic clock. The close is an ordinary transaction. A learner expires only its local sessions.
+//! * Each step examines a bounded number of sessions and znodes, and proposes a bounded number of
+//!   transactions.
+//! * The number of these closes and deletes in flight is bounded too, so that a client's write never has to
+//!   wait for thousands of them.
 
 use super::local;
 use super::table::Sessions;
@@ -25,19 +27,20 @@ use crate::tree::ExpiryScan;
 use crate::types::{Instant, SessionEnd, SessionId, Zxid, mutant};
 use std::collections::VecDeque;
 
-/// The unfinished work of expiry. A new one is made for each role.
+/// Finds expired sessions and znodes, and keeps them until their removal can be proposed. The node creates a
+/// new instance for each role.
 #[derive(Debug)]
 pub struct Expiry {
-    /// Sessions that have expired and whose close is not proposed yet.
+    /// Expired sessions whose close has not been proposed yet.
     sessions: VecDeque<SessionId>,
-    /// The position of the scan for containers and TTL nodes, while one is in progress.
+    /// The position of the scan for empty containers and expired TTL nodes, while a scan is in progress.
     scan: Option<ExpiryScan>,
     next_scan: Instant,
-    /// Paths that the scan has found and whose delete is not proposed yet.
+    /// Paths that the scan has found and whose deletion has not been proposed yet.
     nodes: VecDeque<String>,
-    /// The earliest time for the next delete (`znode.container.maxPerMinute`).
+    /// The earliest time for the next delete, which enforces `znode.container.maxPerMinute`.
     next_delete: Instant,
-    /// The zxids of the last [`REAPED_UNDER_WAY`] deletes.
+    /// The zxids of the last [`REAPED_UNDER_WAY`] deletes, oldest first.
     deletes: VecDeque<Zxid>,
 }
 
@@ -53,12 +56,12 @@ impl Expiry {
         }
     }
 
-    /// Has these sessions closed as if they had expired.
+    /// Queues sessions to be closed as if they had expired.
     pub fn close_sessions(&mut self, sessions: impl IntoIterator<Item = SessionId>) {
         self.sessions.extend(sessions);
     }
 
-    /// When [`Expiry::expire_sessions`] has to run next.
+    /// Returns when [`Expirer::expire_sessions`] must run next.
     pub fn sessions_due(&self, shared: &Shared, sessions: &Sessions) -> Instant {
         let tracker = shared.sessions.lock();
         if self.sessions.is_empty() {
@@ -66,12 +69,14 @@ impl Expiry {
         } else if sessions.may_close() {
             AT_ONCE
         } else {
-            // The next commit makes room.
+            // Too many closes are in flight, and only a commit can change that. Until then, wake up once per
+            // tick to poll the tracker.
             tracker.next_tick()
         }
     }
 
-    /// When [`Expiry::expire_nodes`] has to run next. `None` means not before the next commit.
+    /// Returns when [`Expirer::expire_nodes`] must run next, or `None` if it has to wait for a commit.
+    /// `applied` is the last applied zxid.
     pub fn nodes_due(&self, applied: Zxid) -> Option<Instant> {
         if self.scan.is_some() && self.nodes.len() < EXPIRED_NODES_LISTED {
             Some(AT_ONCE)
@@ -82,13 +87,16 @@ impl Expiry {
         }
     }
 
-    /// Shows the session tracker that the server is running while no session may end. The tracker takes a long time
-    /// without a check for a pause of the server, and would restart every timeout.
+    /// Polls the session tracker without expiring anything, for turns in which no session can be closed.
+    ///
+    /// If a check comes more than a tick late, the tracker concludes that the server was paused and restarts
+    /// every timeout. Without this call, a busy server might never expire a session.
     pub fn keep_session_clock(cx: &Context<'_>) {
         take_expired(cx, 0);
     }
 
-    /// Finds expired sessions, and proposes to close as many as may be in flight.
+    /// Finds expired sessions, and proposes as many closes as the budget and the limit on closes in flight
+    /// allow.
     pub fn expire_sessions(
         &mut self,
         cx: &mut Context<'_>,
@@ -96,27 +104,37 @@ impl Expiry {
         applier: &mut Applier,
         budget: Budget,
     ) {
+        // Without a working disk or a role, no close could be logged.
         if cx.storage == StorageState::Failed || cx.role.is_looking() {
             return;
         }
-        // The tracker is called even if closes are waiting: see `keep_session_clock`.
+        // Take more expired sessions only when the previous batch has been proposed. The tracker is polled in
+        // either case, for the reason given at `poll_tracker`.
         let expired = take_expired(cx, if self.sessions.is_empty() { SESSIONS_AT_ONCE } else { 0 });
+        // Once the tracker has processed all sessions inherited from the previous epoch, it no longer needs
+        // the record of their inactivity. That record can be large, so it is passed to `discard`.
         let unused = cx.shared.sessions.lock().take_unused_silence();
         if let Some(silence) = unused {
             cx.shared.discard(silence.sessions(), silence);
         }
         cx.meter.charge(expired.len() as u64);
+        // The tracker has marked these sessions as closing. Their clients can no longer use or resume them,
+        // even if the close is proposed only in a later step.
         for id in expired {
             let conn = cx.sessions.holder(id).map(|conn| &**conn);
             cx.shared.note(&Event::Session { id, what: SessionEvent::Expired, conn });
             let silent_since = cx.shared.sessions.lock().get(id).map(|session| session.heard);
             cx.shared.note(&Event::Ending { id, cause: SessionEnd::Expired, silent_since });
+            // A local session ends immediately. A global session needs a transaction, so it waits for the
+            // loop below.
             if !local::end(cx, id) && cx.role.proposes() {
                 self.sessions.push_back(id);
             }
         }
 
         let budget = if mutant::on("crowd-ends-at-once") { Budget::UNLIMITED } else { budget };
+        // Many sessions can expire together, for example when a rack loses power. Stop when the budget is
+        // spent, when a large close has reserved the next zxid, or when too many closes are in flight.
         while !cx.meter.is_spent(budget)
             && !admitter.is_open()
             && cx.sessions.may_close()
@@ -137,7 +155,10 @@ impl Expiry {
                 return;
             }
             let Some(path) = self.nodes.pop_front() else { return };
+            // Advance from the scheduled time rather than from now, so that a late turn does not lower the
+            // rate.
             self.next_delete = self.next_delete + cx.shared.config.container_spacing;
+            // Admission checks the znode again, because a client may have added a child since the scan.
             if let Some(zxid) = admitter.delete_container(cx, applier, &path) {
                 if self.deletes.len() == REAPED_UNDER_WAY {
                     self.deletes.pop_front();
@@ -147,14 +168,19 @@ impl Expiry {
         }
     }
 
-    /// Whether fewer than [`REAPED_UNDER_WAY`] deletes are in flight.
+    /// Returns whether fewer than [`REAPED_UNDER_WAY`] deletes are in flight.
     fn may_delete(&self, applied: Zxid) -> bool {
+        // Transactions are applied in zxid order, so there is room if the oldest remembered delete has been
+        // applied.
         self.deletes.len() < REAPED_UNDER_WAY || self.deletes.front().is_some_and(|oldest| *oldest <= applied)
     }
 
-    /// Takes one step of the scan. The scan pauses while many nodes wait to be deleted.
+    /// Runs one step of the scan. The scan pauses while [`EXPIRED_NODES_LISTED`] or more znodes are waiting
+    /// to be deleted.
     fn scan(&mut self, cx: &Context<'_>) {
         let config = &cx.shared.config;
+        // Start a new scan only after all results of the previous one have been processed, so that the queue
+        // does not contain a znode twice.
         if self.scan.is_none() && self.nodes.is_empty() && cx.now.mono >= self.next_scan {
             self.scan = Some(ExpiryScan::default());
             self.next_scan = cx.now.mono + config.container_interval;
@@ -167,7 +193,8 @@ impl Expiry {
         let never_used_ms = config.container_never_used_ms;
         let mut found = Vec::new();
         let store = cx.shared.store();
-        // The scan visits containers and then TTL nodes. Two calls finish both in one step if the tree is small.
+        // The scan visits containers first and TTL nodes second. Two calls let a small tree finish both
+        // phases in one step.
         let has_more =
             (0..2).all(|_| store.tree.expiry_step(scan, most, cx.now.wall_ms, never_used_ms, &mut found));
         if !has_more {
@@ -177,7 +204,8 @@ impl Expiry {
     }
 }
 
-/// Asks the tracker for up to `limit` expired sessions, if a check is due.
+/// Returns the expired sessions among the next `limit` that the tracker has to examine. Returns nothing if no
+/// check is due yet.
 fn take_expired(cx: &Context<'_>, limit: usize) -> Vec<SessionId> {
     let mut tracker = cx.shared.sessions.lock();
     if tracker.next_look() <= cx.now.mono { tracker.expire(cx.now.mono, limit) } else { Vec::new() }

@@ -1,8 +1,9 @@
-//! Local sessions, which only their own server knows (`localSessionsEnabled`).
+//! Local sessions, which are known only to the server that created them (`localSessionsEnabled`).
 //!
-//! A local session has no transaction. It is in no log and no snapshot, and it ends with its server's role. Because an
-//! ephemeral needs an owner that every member knows, the session is upgraded by a transaction directly before its first
-//! ephemeral. If upgrades are disabled, that create is refused.
+//! A local session is created without a transaction. It appears in no log or snapshot, and it ends with its
+//! server's role unless its connection is held. Every member must know the owner of an ephemeral, so a local
+//! session is *upgraded* to a global one by a `createSession` transaction directly before its first ephemeral
+//! is created. If upgrades are disabled, that create is refused.
 
 use crate::error::Code;
 use crate::proto::{CreateKind, MultiCursor, OpCode, Request as Decoded};
@@ -15,8 +16,11 @@ use crate::replica::store::Store;
 use crate::types::{CreateMode, SessionId};
 use std::sync::Arc;
 
-/// Marks the local session of a request as global if the request creates an ephemeral. Returns the id and the timeout,
-/// for the `createSession` transaction that the caller must then put before the request.
+/// Marks the request's local session as global if the request creates an ephemeral.
+///
+/// In that case, returns the session id and timeout for the `createSession` transaction, which the caller
+/// must submit before the request. Returns `Ok(None)` if no upgrade is needed, and an error if upgrades are
+/// disabled.
 pub fn upgrade_for(shared: &Shared, op: OpCode, request: &Request) -> Result<Option<(SessionId, i32)>, Code> {
     let Some(session) = request.conn.session() else { return Ok(None) };
     if !creates_ephemeral(op, &request.record) {
@@ -25,11 +29,13 @@ pub fn upgrade_for(shared: &Shared, op: OpCode, request: &Request) -> Result<Opt
     if !shared.config.local_sessions_upgrade {
         return Err(Code::EphemeralOnLocalSession);
     }
+    // Set the flag before the transaction commits, so that the client's next request does not start a second
+    // upgrade.
     session.set_global();
     Ok(Some((session.id, i32::try_from(session.timeout_ms()).unwrap_or(i32::MAX))))
 }
 
-/// The session's `createSession` transaction is applied, so it is no longer local.
+/// Records that a session is no longer local, after its `createSession` transaction has been applied.
 pub(super) fn became_global(cx: &Context<'_>, id: SessionId) {
     if !cx.shared.config.local_sessions {
         return;
@@ -42,7 +48,7 @@ pub(super) fn became_global(cx: &Context<'_>, id: SessionId) {
     }
 }
 
-/// Answers the `closeSession` request of a local session.
+/// Ends a local session at its client's request, replies, and closes the connection.
 pub fn close(cx: &mut Context<'_>, store: &Store, request: &Request) {
     let conn = &request.conn;
     let id = conn.session_id();
@@ -53,7 +59,8 @@ pub fn close(cx: &mut Context<'_>, store: &Store, request: &Request) {
     conn.close_after_flush();
 }
 
-/// Ends a local session and closes its connection. Returns false, and does nothing, if the session is not local.
+/// Ends a local session and closes its connection. Returns false without doing anything if the session is not
+/// local.
 pub fn end(cx: &mut Context<'_>, id: SessionId) -> bool {
     let Some(session) = cx.shared.sessions.lock().get(id).filter(|session| session.is_local) else {
         return false;
@@ -66,13 +73,16 @@ pub fn end(cx: &mut Context<'_>, id: SessionId) -> bool {
     true
 }
 
+/// Reports the end of a local session to the observer.
 fn note_end(cx: &Context<'_>, id: SessionId, conn: Option<&Conn>, by_client: bool, timeout_ms: Option<u32>) {
     let at_ms = cx.now.wall_ms;
     cx.shared.note(&Event::Ended(SessionEnded { id, conn, by_client, at_ms, timeout_ms, ephemeral: None }));
 }
 
+/// Removes all state of a local session, and returns the connection that held it.
 fn remove(cx: &mut Context<'_>, id: SessionId) -> Option<Arc<Conn>> {
     if let Some(session) = cx.shared.sessions.lock().remove(id) {
+        // The connection still has a reference to the session. Marking it makes any later requests fail.
         session.set_closing();
     }
     if let Some(leader) = cx.role.leader_mut() {
@@ -81,7 +91,8 @@ fn remove(cx: &mut Context<'_>, id: SessionId) -> Option<Arc<Conn>> {
     cx.sessions.take_holder(id)
 }
 
-/// Follows `QuorumZooKeeperServer.checkUpgradeSession`. TTL nodes and containers are not ephemerals.
+/// Returns whether the request creates an ephemeral, following ZooKeeper's
+/// `QuorumZooKeeperServer.checkUpgradeSession`. TTL nodes and containers do not count as ephemerals.
 fn creates_ephemeral(op: OpCode, record: &[u8]) -> bool {
     match op {
         OpCode::Create | OpCode::Create2 => {
@@ -89,6 +100,7 @@ fn creates_ephemeral(op: OpCode, record: &[u8]) -> bool {
         }
         OpCode::Multi => {
             let mut found = false;
+            // A malformed multi will be refused, so it must not cause an upgrade.
             MultiCursor::each(record, |part| found |= is_ephemeral(&part.request)).is_ok() && found
         }
         _ => false,

@@ -1,5 +1,8 @@
-//! Sessions as the core sees them: which connection holds each, and what their transactions do when they are applied.
-//! Timeouts are kept by the [`Tracker`](crate::session::Tracker), which the connection threads share.
+//! The core's handling of sessions: which connection holds each session, and what happens when a session's
+//! transactions are applied.
+//!
+//! Timeouts are tracked separately by the [`Tracker`](crate::session::Tracker), which is shared with the
+//! connection threads.
 
 pub mod connect;
 mod expiry;
@@ -19,47 +22,53 @@ use crate::txn::Txn;
 use crate::types::{SessionId, mutant};
 use crate::watch::Watches;
 
-/// Forgets a connection whose socket is closed. Returns its session if that has to end with it.
+/// Removes a connection whose socket has closed. Returns its session id if the caller must end that session
+/// too.
 #[must_use]
 pub fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId> {
     conn.set_phase(Phase::Closed);
     cx.shared.conns.lock().remove(&conn.id);
     cx.sessions.remove_watches(cx.shared, conn);
     let id = conn.session_id();
-    // The client may have resumed the session on a new connection already.
+    // The client may already have resumed the session on a new connection, which must keep it.
     cx.sessions.holder(id).filter(|holder| holder.id == conn.id)?;
     cx.sessions.take_holder(id);
     cx.shared.note(&Event::Disconnected(conn));
     if let Some(learner) = cx.role.learner_mut() {
         learner.connection_closed(conn);
     }
+    // A session normally outlives its connection until it times out. The exception is a new session whose
+    // client then failed a required authentication, and was therefore never served.
     conn.is_turned_away().then_some(id)
 }
 
-/// Closes the connection that holds a session on this server, if there is one.
+/// Closes the connection that holds a session on this server, if there is one. The session itself does not
+/// end.
 pub fn disconnect(cx: &mut Context<'_>, id: SessionId, why: &'static str) {
     if let Some(conn) = cx.sessions.take_holder(id) {
         cx.drop_conn(&conn, why);
     }
 }
 
-/// Closes the connections that still wait for their session, when a hold begins. Their clients try the next server.
+/// Closes the connections that are still waiting for their connect response. Used when a hold begins, so that
+/// their clients try another server.
 pub fn disconnect_unestablished(cx: &mut Context<'_>, why: &'static str) {
     let mut conns = cx.shared.connections();
     conns.retain(|conn| conn.phase() == Phase::Connecting);
-    // Equal inputs must give equal outputs.
+    // Sort the connections so that the order of the output is deterministic.
     conns.sort_unstable_by_key(|conn| conn.id);
     for conn in conns {
         cx.drop_conn(&conn, why);
     }
+    // The closes that this node proposed as the leader no longer count towards its limit on closes in flight.
     cx.sessions.forget_own_closes();
 }
 
-/// Closes every connection and forgets all watches.
+/// Closes every connection and removes all watches.
 pub fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
     let shared = cx.shared;
     let mut conns: Vec<_> = std::mem::take(&mut *shared.conns.lock()).into_iter().collect();
-    // Equal inputs must give equal outputs.
+    // Sort the connections so that the order of the output is deterministic.
     conns.sort_unstable_by_key(|(id, _)| *id);
     for (_, conn) in conns {
         if conn.phase() != Phase::Closed {
@@ -68,28 +77,34 @@ pub fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
     }
     cx.sessions.clear();
 
-    // Freeing millions of watches here would delay the election, so another thread gets the whole table.
+    // Freeing millions of watches here would delay the election, so the whole table is handed to another
+    // thread.
     let empty = Watches::with_seed(shared.config.tree.hash_seed);
     let watches = std::mem::replace(&mut *shared.watches.lock(), empty);
     if mutant::on("watches-go-before-election") {
         cx.meter.charge(watches.count() as u64);
     }
-    // The count leaves out the watches of closed connections.
+    // `count` excludes the watches of closed connections. If some of those have not been freed yet, the real
+    // size is unknown, so treat the table as large.
     let entries = if watches.is_unswept() { usize::MAX } else { watches.count() };
     shared.discard(entries, watches);
 }
 
-/// Carries out what an applied transaction means for its session.
+/// Updates the session table, the tracker and the connections after a transaction that creates, closes or
+/// moves a session has been applied.
 #[inline]
 pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &Pending) {
     let id = SessionId(pending.record.header.client_id);
     match pending.record.txn {
-        // Leaders of earlier releases log this before they delete many ephemerals in several transactions.
+        // Leaders of earlier Oxkeeper releases log this marker before they delete a large session's
+        // ephemerals in several transactions.
         Txn::CreateSession { timeout: EXPIRED } if store.sessions.contains_key(&id.0) => {
             store.sessions.insert(id.0, EXPIRED);
-            // Its client must not see its own ephemerals go.
-            disconnect(cx, id, "its session ended");
+            // Disconnect the client first. It must not see its own ephemerals disappear while its session
+            // seems alive.
+            disconnect(cx, id, "its session has expired or was closed");
         }
+        // This creates a session, upgrades a local one, or raises the logged timeout of an existing one.
         Txn::CreateSession { timeout } => {
             store.sessions.insert(id.0, timeout);
             local::became_global(cx, id);
@@ -103,32 +118,39 @@ pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &Pending)
                 cx.sessions.own_close_applied();
             }
             let tracked = cx.shared.sessions.lock().remove(id);
+            // The leader remembers the session for a while, to refuse writes that learners forwarded before
+            // they saw this close.
             if let Some(leader) = cx.role.leader_mut() {
                 leader.session_ended(id);
             }
-            // The connection that asked for the close stays open for its reply.
+            // If the client requested the close, its connection stays open until the reply has been sent.
             let requester = pending.origin().map(|origin| origin.conn.id);
             let holder = cx.sessions.take_holder(id);
             if let Some(conn) = holder.as_ref().filter(|conn| Some(conn.id) != requester) {
-                cx.drop_conn(conn, "its session ended");
+                cx.drop_conn(conn, "its session has expired or was closed");
             }
+            // A learner does not track global sessions, so it can only get the session from the connection.
             let session = tracked.as_ref().or(holder.as_ref().and_then(|conn| conn.session()));
             cx.shared.note(&Event::Ended(SessionEnded {
                 id,
                 conn: holder.as_deref(),
-                // Servers close sessions with the xid 0, and clients count from 1.
+                // A close that a server started has xid 0, whereas clients number their requests from 1.
                 by_client: requester.is_some() || pending.record.header.cxid != 0,
                 at_ms: pending.record.header.time,
                 timeout_ms: session.map(|session| session.timeout_ms()).or(timeout.map(i32::unsigned_abs)),
                 ephemeral: paths.iter().flatten().next().map(String::as_str),
             }));
         }
+        // A client has resumed this session on a new connection. A connection that has held the session since
+        // before that move is stale, and must be closed so that its remaining requests cannot take effect.
+        // The new connection is not affected, because it takes over the session only after this transaction
+        // is committed.
         Txn::Error { .. }
             if moves::is_move(&pending.record)
                 && cx.sessions.is_held_since_before(id, pending.record.header.zxid)
                 && !mutant::on("move-ignored") =>
         {
-            disconnect(cx, id, "its session continued on another connection");
+            disconnect(cx, id, "its session was resumed on another connection");
         }
         _ => {}
     }

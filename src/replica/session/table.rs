@@ -1,4 +1,4 @@
-//! What only the core knows of sessions and their connections.
+//! Session state that only the core uses, as opposed to the state that it shares with the connection threads.
 
 use crate::limits::{CLOSES_UNDER_WAY, WATCHES_SWEPT_AT_ONCE};
 use crate::replica::conn::Conn;
@@ -8,14 +8,16 @@ use crate::types::{SessionId, Zxid, mutant};
 use std::collections::HashMap;
 use std::sync::Arc;
 
+/// Maps sessions to their connections on this server. Also allocates session ids, counts the closes in
+/// flight, and frees the watches of closed connections.
 pub struct Sessions {
     ids: IdSource,
-    /// The connection that holds each session on this server, and the last transaction that was committed when it took
-    /// the session over.
+    /// The connection that holds each session on this server, and the last committed zxid at the time it took
+    /// over the session. Only a session move after that zxid closes the connection.
     holders: HashMap<SessionId, (Arc<Conn>, Zxid)>,
-    /// Closes that the server itself has proposed and not yet applied.
+    /// The number of closes that this server has proposed without a client's request and has not applied yet.
     own_closes: usize,
-    /// Whether closed connections may have left watches in the table.
+    /// Whether the watch table may still contain watches of closed connections.
     has_unswept_watches: bool,
 }
 
@@ -24,7 +26,7 @@ impl Sessions {
         Sessions { ids, holders: HashMap::new(), own_closes: 0, has_unswept_watches: false }
     }
 
-    /// Forgets all connections and closes in flight, when the server stops serving.
+    /// Forgets all connections and all closes in flight. Used when the server stops serving.
     pub(super) fn clear(&mut self) {
         self.holders.clear();
         self.own_closes = 0;
@@ -39,7 +41,8 @@ impl Sessions {
         self.holders.get(&id).map(|(conn, _)| conn)
     }
 
-    /// Whether a connection holds the session, and took it over before this transaction was committed.
+    /// Returns whether a connection holds the session and took it over before the transaction `zxid` was
+    /// committed.
     pub(super) fn is_held_since_before(&self, id: SessionId, zxid: Zxid) -> bool {
         self.holders.get(&id).is_some_and(|(_, since)| *since < zxid)
     }
@@ -52,7 +55,7 @@ impl Sessions {
         self.holders.remove(&id).map(|(conn, _)| conn)
     }
 
-    /// The connections that hold a session.
+    /// Returns the connections that hold a session, in no particular order.
     pub fn conns(&self) -> impl Iterator<Item = &Arc<Conn>> {
         self.holders.values().map(|(conn, _)| conn)
     }
@@ -69,12 +72,13 @@ impl Sessions {
         self.own_closes = self.own_closes.saturating_sub(1);
     }
 
-    /// Whether the server may propose to close one more expired session.
+    /// Returns whether the limit on closes in flight allows the server to close another expired session.
     pub(super) fn may_close(&self) -> bool {
         self.own_closes < CLOSES_UNDER_WAY || mutant::on("crowd-ends-at-once")
     }
 
-    /// Disables the watches of a closed connection. [`Sessions::sweep_watches`] frees them later.
+    /// Disables the watches of a closed connection. There may be very many, so
+    /// [`SessionRegistry::sweep_watches`] frees them later in batches.
     pub(super) fn remove_watches(&mut self, shared: &Shared, conn: &Conn) {
         let mut watches = shared.watches.lock();
         watches.remove_connection(conn.id);
@@ -88,7 +92,7 @@ impl Sessions {
         self.has_unswept_watches
     }
 
-    /// Frees a batch of the watches of closed connections.
+    /// Frees one batch of watches that belong to closed connections.
     pub fn sweep_watches(&mut self, shared: &Shared) {
         if self.has_unswept_watches {
             self.has_unswept_watches = shared.watches.lock().sweep(WATCHES_SWEPT_AT_ONCE);

@@ -1,4 +1,4 @@
-//! What one client can pile up by asking.
+//! Tests the limits on how much memory and log space one client's requests can use.
 
 use super::*;
 use crate::auth::DigestAlgorithm;
@@ -8,6 +8,7 @@ fn digests() -> World {
     World::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1))
 }
 
+/// Sends an auth packet for the digest user `user`. Returns whether the connection stays open.
 fn prove(w: &mut World, conn: &Arc<Conn>, user: &str) -> bool {
     let proof = format!("{user}:p");
     w.send(
@@ -22,11 +23,11 @@ fn prove(w: &mut World, conn: &Arc<Conn>, user: &str) -> bool {
 fn identities_of_a_connection_are_bounded() {
     let mut w = digests();
     let c = w.connect();
-    // Its address is the first one.
+    // The connection's IP address counts as its first identity.
     for n in 1..IDENTITIES {
         assert!(prove(&mut w, &c, &format!("u{n}")), "{n}");
     }
-    assert!(prove(&mut w, &c, "u1"), "one that it has takes no room");
+    assert!(prove(&mut w, &c, "u1"), "repeating an existing identity does not count towards the limit");
     w.frames(&c);
     assert!(!prove(&mut w, &c, "one more"));
     assert_eq!(headers(&w.frames(&c)), vec![(xid::AUTH, Code::AuthFailed.number())]);
@@ -67,7 +68,7 @@ fn auth_entries_do_not_grow_without_bound() {
     assert_eq!(w.ask(&c, OpCode::Create, &new("/many", many)).0.err, Code::InvalidAcl.number());
     let set = Request::SetAcl { path: "/few".into(), acl: list(many), version: -1 };
     assert_eq!(w.ask(&c, OpCode::SetAcl, &set).0.err, Code::InvalidAcl.number());
-    // The parts of a multi share the room.
+    // The parts of a multi share one size limit.
     let part = |path| MultiOp { op: OpCode::Create, request: new(path, many / 3) };
     let codes = [vec![part("/a")], vec![part("/b"), part("/c"), part("/d"), part("/e")]].map(|parts| {
         w.ask(&c, OpCode::Multi, &Request::Multi(parts));
@@ -95,12 +96,13 @@ fn a_session_with_many_long_ephemerals_ends_by_a_short_transaction() {
     assert!(longest.is_some_and(|bytes| bytes < CLOSE_PATHS_BYTES * 3 / 2), "{longest:?}");
     w.unsynced = appends.last().map(|last| last.zxid);
     w.work_off();
-    assert!(w.notes.0.lock().is_empty(), "the digest of the tree is what was foreseen");
+    assert!(w.notes.0.lock().is_empty(), "the tree's digest matches the one predicted at admission");
     let store = w.shared.store();
     assert!(paths.iter().all(|path| store.tree.get(path).is_none()));
 }
 
-/// Sends a request, and returns its error code and the length of the longest transaction that it caused.
+/// Sends a request, and returns its error code and the size in bytes of the largest transaction that it
+/// produced.
 fn logged(w: &mut World, conn: &Arc<Conn>, op: OpCode, request: &Request<'_>) -> (i32, usize) {
     w.send(conn, 9, op, request);
     while w.node.is_admitting() {
@@ -133,7 +135,7 @@ fn a_multi_is_accepted_up_to_the_size_that_zookeeper_reads() {
         longest = longest.max(logged(&mut w, &c, OpCode::Multi, &Request::Multi(parts)).1);
     }
     assert!((5120 - 200..=5120).contains(&longest), "{longest}");
-    assert!(w.notes.0.lock().is_empty(), "the refused multis have left no change");
+    assert!(w.notes.0.lock().is_empty(), "the refused multis left no changes behind");
 }
 
 #[test]
@@ -176,7 +178,7 @@ fn one_answer_to_many_reads_is_bounded() {
     };
     assert_eq!(read(8), (0, 8));
     assert_eq!(read((OUTGOING_HARD >> 20) + 2), (Code::MarshallingError.number(), 0));
-    assert_eq!(read(8), (0, 8), "the connection lives on");
+    assert_eq!(read(8), (0, 8), "the connection is still usable");
 }
 
 #[test]
@@ -206,14 +208,14 @@ fn large_requests_under_way_are_bounded_by_their_bytes() {
     w.send(&conns[0], 1, OpCode::SetData, &set(&data));
     assert!(full(&w));
     w.sync();
-    assert!(w.node.is_behind(), "so much data is more than a step");
+    assert!(w.node.is_behind(), "this much data takes more than one step to apply");
     w.node.finish(w.now);
-    assert!(!full(&w), "answers make room");
+    assert!(!full(&w), "answered requests free their share of the limit");
     for _ in 0..3 {
         w.send(&conns[1], 1, OpCode::SetData, &set(&data));
         w.sync();
     }
     w.send(&conns[1], 1, OpCode::SetData, &set(&vec![b'x'; OUTSTANDING_BYTES - 100]));
-    assert!(!full(&w), "nothing of those that were answered counts");
+    assert!(!full(&w), "answered requests no longer count towards the limit");
     w.sync();
 }

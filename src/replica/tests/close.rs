@@ -1,4 +1,4 @@
-//! The close of a session with many ephemerals takes several steps, but is one transaction.
+//! Tests that closing a session with many ephemerals takes several steps but remains a single transaction.
 
 use super::ensemble::Ensemble;
 use super::*;
@@ -6,7 +6,8 @@ use crate::txn::{self, kind};
 
 const EPHEMERALS: usize = 35;
 
-/// A leader and a follower that take 10 ephemerals a step, and a session at `member` that has [`EPHEMERALS`].
+/// Returns a leader and a follower that process 10 ephemerals per step, and a connection to `member` whose
+/// session owns [`EPHEMERALS`] ephemerals.
 fn with_a_large_session(member: usize) -> (Ensemble, Arc<Conn>) {
     let mut e = Ensemble::new(2, |config| config.parts_at_once = 10);
     let conn = e.connect(member);

@@ -1,4 +1,5 @@
-//! Crowds: what is too much for one step is done in portions, and nobody sees a difference.
+//! Tests that bursts of commits, reads and expiries are processed over several steps without changing what
+//! clients observe.
 
 use super::ensemble::Ensemble;
 use super::*;
@@ -7,7 +8,7 @@ use crate::peer::Touch;
 use crate::session::EXPIRED;
 use crate::types::SessionId;
 
-/// Creates below `/` in one multi: more than a step.
+/// Returns a multi that creates so many znodes under `/` that it uses up the budget of a step.
 fn much() -> Request<'static> {
     let part = |n| {
         let request = Request::Create {
@@ -22,7 +23,8 @@ fn much() -> Request<'static> {
     Request::Multi((0..=STEP_WORK).map(part).collect())
 }
 
-/// So that [`much`] is one transaction that fills a step.
+/// Raises the batch size so that [`large_multi`] is admitted and applied in one piece, which fills a whole
+/// step.
 fn multis_at_once(config: &mut ReplicaConfig) {
     config.parts_at_once = 2 * STEP_WORK as usize;
 }
@@ -142,7 +144,8 @@ fn sessions_that_fall_silent_together_end_some_at_a_time() {
     assert_eq!((store.sessions.len(), store.tree.ephemerals_count()), (0, 0));
 }
 
-/// Leaders of earlier releases mark a large session before they close it in several transactions.
+/// Leaders of earlier Oxkeeper releases mark a large session as expired before they close it in several
+/// transactions.
 #[test]
 fn the_next_leader_renews_no_marked_session_and_ends_it() {
     let mut w = World::member(1, |_| {});
@@ -189,7 +192,8 @@ fn ttl_nodes_that_expire_together_are_deleted_some_at_a_time() {
     }
 }
 
-/// Ticks of a leader until it ends session 5.
+/// Advances the leader's clock one tick at a time until it proposes to close session 5, and returns the
+/// number of ticks.
 fn ticks_to_the_end(w: &mut World) -> usize {
     (1..20)
         .find(|_| {
@@ -199,11 +203,13 @@ fn ticks_to_the_end(w: &mut World) -> usize {
             w.node.take_appends(&mut appends);
             !appends.is_empty()
         })
-        .expect("it ends")
+        .expect("the session expires")
 }
 
 #[test]
 fn a_leader_that_leads_again_remembers_who_was_silent() {
+    // The node first leads epoch 3. In epoch 4 the session keeps only the rest of its timeout. In epoch 5
+    // another leader may have come in between, so the session gets a full timeout.
     for (next, ticks) in [(4, 2), (5, 5)] {
         let mut w = World::member(1, |_| {});
         let sessions = HashMap::from([(5, 4000)]);

@@ -1,4 +1,5 @@
-//! A leader and its learners without zab between them: links are queues that a test empties as it likes.
+//! A test ensemble of a leader and its learners that runs without the ZAB protocol. Each link is a queue, and
+//! the test decides when its messages are delivered.
 
 use super::*;
 use crate::peer::{Forwarded, Revalidation};
@@ -7,7 +8,7 @@ use crate::zab::Proposal;
 use crate::zab::leader::SyncOrigin;
 use std::collections::VecDeque;
 
-/// What a leader sends.
+/// A message from the leader to a learner.
 pub(super) enum Down {
     Propose(Proposal),
     Commit(Zxid),
@@ -15,15 +16,18 @@ pub(super) enum Down {
     Word(Revalidation),
 }
 
-/// Member 0 leads; the link of member `i` is `LinkId(i)`.
+/// A leader and its learners. Member 0 is the leader, and the link of member `i` is `LinkId(i)`.
 pub(super) struct Ensemble {
     pub members: Vec<World>,
+    /// For each member, the undelivered messages to the leader.
     up: Vec<VecDeque<ToLeader>>,
+    /// For each member, the undelivered messages from the leader.
     down: Vec<VecDeque<Down>>,
-    /// Proposed and not committed.
+    /// The zxids that are proposed but not yet committed.
     open: VecDeque<Zxid>,
-    /// Answers to syncs and revalidations that wait for a commit.
+    /// Responses to syncs and revalidations that are waiting for a commit.
     syncs: Vec<(Zxid, LinkId, Down)>,
+    /// Every proposal that the leader has made.
     pub history: Vec<Proposal>,
 }
 
@@ -54,7 +58,7 @@ impl Ensemble {
         &mut self.members[0]
     }
 
-    /// Takes what the nodes want to send.
+    /// Moves the pending output of all nodes to the link queues, without delivering it.
     pub fn collect(&mut self) {
         let (mut appends, mut syncs) = (Vec::new(), Vec::new());
         self.members[0].node.take_appends(&mut appends);
@@ -67,7 +71,7 @@ impl Ensemble {
 
         let mut words = Vec::new();
         self.members[0].node.take_revalidations(&mut words);
-        // A test confirms the syncs of the leader's own clients itself.
+        // Syncs of the leader's own clients are skipped here. Tests confirm them explicitly.
         let syncs = syncs.into_iter().filter_map(|(origin, after)| match origin {
             SyncOrigin::Learner(link) => Some((after, link, Down::Sync)),
             _ => None,
@@ -87,7 +91,7 @@ impl Ensemble {
         }
     }
 
-    /// The leader takes one packet of a learner; false when there is none.
+    /// Delivers one message from learner `i` to the leader. Returns false if there is none.
     pub fn up(&mut self, i: usize) -> bool {
         let link = learner(i as u64);
         let Some(packet) = self.up[i].pop_front() else { return false };
@@ -103,7 +107,7 @@ impl Ensemble {
         true
     }
 
-    /// A learner takes one packet of the leader; false when there is none.
+    /// Delivers one message from the leader to learner `i`. Returns false if there is none.
     pub fn down(&mut self, i: usize) -> bool {
         let Some(packet) = self.down[i].pop_front() else { return false };
         let now = self.members[i].now;
@@ -118,7 +122,8 @@ impl Ensemble {
         true
     }
 
-    /// A quorum has the oldest open proposal; false when there is none.
+    /// Commits the oldest uncommitted proposal, as if a quorum had acknowledged it. Returns false if there is
+    /// none.
     pub fn commit(&mut self) -> bool {
         let Some(zxid) = self.open.pop_front() else { return false };
         let now = self.members[0].now;
@@ -134,7 +139,7 @@ impl Ensemble {
         true
     }
 
-    /// Everything under way arrives.
+    /// Delivers messages and commits proposals until none is left.
     pub fn settle(&mut self) {
         self.collect();
         loop {
@@ -148,7 +153,7 @@ impl Ensemble {
         }
     }
 
-    /// Everything under way arrives, and every member takes all its steps.
+    /// Delivers all messages and runs all members until none of them has any work left.
     pub fn work_off(&mut self) {
         self.settle();
         while let Some(w) = self.members.iter_mut().find(|w| w.node.is_behind() || w.node.is_admitting()) {
@@ -157,7 +162,7 @@ impl Ensemble {
         }
     }
 
-    /// Requests that learner `i` has sent and the leader has not taken.
+    /// Returns the requests that learner `i` has forwarded and the leader has not received yet.
     pub fn on_the_way(&self, i: usize) -> Vec<&Forwarded> {
         let requests = self.up[i].iter();
         requests.filter_map(|p| if let ToLeader::Request(r, _) = p { Some(r) } else { None }).collect()
@@ -181,13 +186,14 @@ impl Ensemble {
         (conn, response)
     }
 
-    /// A client of member `i` asks; what comes of it is collected, not delivered.
+    /// Sends a request from a client of member `i`. The resulting messages are queued on the links but not
+    /// delivered.
     pub fn send(&mut self, i: usize, conn: &Arc<Conn>, xid: i32, op: OpCode, request: &Request<'_>) {
         self.members[i].send(conn, xid, op, request);
         self.collect();
     }
 
-    /// One request, everything delivered: the code of its reply.
+    /// Sends a request, delivers all messages, and returns the error code of the reply.
     pub fn ask(&mut self, i: usize, conn: &Arc<Conn>, op: OpCode, request: &Request<'_>) -> i32 {
         self.send(i, conn, 7, op, request);
         self.settle();
@@ -198,7 +204,8 @@ impl Ensemble {
         headers(&self.members[i].frames(conn))
     }
 
-    /// All trees are equal, digests and sessions included, and nobody complained.
+    /// Asserts that all members have the same last zxid, digest, node count and sessions, and that no learner
+    /// has detected a divergence.
     pub fn assert_equal(&self) {
         let state = |w: &World| {
             let store = w.shared.store();

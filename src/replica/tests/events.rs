@@ -1,4 +1,5 @@
-//! Notifications and setWatches that take several steps: clients see the same order as after one step.
+//! Tests that watch events and `setWatches` requests that take several steps reach clients in the same order
+//! as they would in a single step.
 
 use super::ensemble::Ensemble;
 use super::*;
@@ -15,7 +16,7 @@ fn xids(w: &mut World, conn: &Conn) -> Vec<i32> {
     headers(&w.frames(conn)).into_iter().map(|(xid, _)| xid).collect()
 }
 
-/// Takes steps until nothing is left; how many.
+/// Runs the node until it has no work left, and returns the number of steps.
 fn steps(w: &mut World) -> usize {
     let step = |_: &usize| {
         let was_behind = w.node.is_behind();
@@ -45,7 +46,7 @@ fn creates<'a>(paths: &[&'a str]) -> Request<'a> {
     )
 }
 
-/// Watches for the creation of so many znodes, the last of which is `/a`.
+/// Returns a `setWatches` request with `count` watches for the creation of a znode. The last path is `/a`.
 fn set_watches(count: usize) -> Request<'static> {
     let exist = (1..count).map(|n| format!("/absent{n}").into()).chain(["/a".into()]).collect();
     let none = Vec::new;

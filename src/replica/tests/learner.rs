@@ -1,4 +1,4 @@
-//! A learner's pipeline: what it forwards, in which order it answers.
+//! Tests which requests a learner forwards to the leader, and the order in which it answers its clients.
 
 use super::ensemble::Ensemble;
 use super::*;
@@ -19,7 +19,7 @@ fn a_write_goes_to_the_leader_once_and_is_answered_after_its_commit() {
     assert_eq!((e.on_the_way(1)[0].cxid, e.on_the_way(1)[0].session), (5, c.session_id()));
     assert!(e.up(1) && !e.up(1));
     assert!(e.down(1), "the proposal");
-    assert_eq!(e.headers(1, &c), vec![], "proposed is not committed");
+    assert_eq!(e.headers(1, &c), vec![], "there is no reply before the commit");
     assert!(e.commit() && e.down(1));
     assert_eq!(e.headers(1, &c), vec![(5, 0)]);
     assert_eq!((c.in_flight(), e.members[1].node.in_process()), (0, 0));
@@ -85,16 +85,16 @@ fn a_session_moves_by_the_leaders_word_alone() {
     let a = e.connect(1);
     let id = a.session_id();
     let (_, refused) = e.connect_as(2, id.0, vec![9; 16]);
-    assert_eq!(refused.unwrap().session_id, 0, "the password is another's");
+    assert_eq!(refused.unwrap().session_id, 0, "the password is wrong");
     let stranger = SessionId(77);
     let (_, refused) = e.connect_as(2, stranger.0, password(stranger).to_vec());
-    assert_eq!(refused.unwrap().session_id, 0, "the leader does not know it");
+    assert_eq!(refused.unwrap().session_id, 0, "the leader does not know the session");
     let b = e.members[2].ask_session(id.0, password(id).to_vec(), false);
     e.collect();
-    assert!(e.members[2].frames(&b).is_empty(), "nobody is answered before the leader");
+    assert!(e.members[2].frames(&b).is_empty(), "the client gets no response before the leader has decided");
     e.settle();
     assert_eq!(e.members[2].response(&b).unwrap().session_id, id.0);
-    // What still comes from where the session was is refused, and its connection ends.
+    // A write on the session's old connection has no effect, and that connection is closed.
     e.send(1, &a, 3, OpCode::Create, &create("/late", 0));
     e.settle();
     assert_eq!(e.headers(1, &a), vec![]);
@@ -117,11 +117,11 @@ fn a_session_that_moves_to_the_leader_and_back_has_one_writer() {
     assert_eq!((e.headers(1, &a), a.phase()), (vec![], Phase::Closed));
     let (c, taken) = e.connect_as(1, id.0, password(id).to_vec());
     assert_eq!(taken.unwrap().session_id, id.0);
-    assert_eq!(b.phase(), Phase::Closed, "the leader lets go of its own connection");
+    assert_eq!(b.phase(), Phase::Closed, "the leader closes its own connection for the session");
     assert_eq!(e.ask(1, &c, OpCode::Delete, &Request::Delete { path: "/a".into(), version: -1 }), 0);
 }
 
-/// A transaction of the session that its client asked for at another member.
+/// Returns a proposal to delete a znode, as if the session's client had requested it through another member.
 fn transaction(session: SessionId, cxid: i32, zxid: Zxid) -> Proposal {
     let header = TxnHeader { client_id: session.0, cxid, zxid, time: 1, kind: kind::DELETE };
     let record = Record { header, txn: Txn::Delete { path: "/nothing".into() }, digest: None };
@@ -182,8 +182,8 @@ fn what_was_proposed_before_a_request_is_not_its_answer() {
     e.members[1].node.proposed(&before, now).unwrap();
     e.send(1, &c, 1, OpCode::Delete, &Request::Delete { path: "/x".into(), version: -1 });
     e.members[1].node.handle_committed(before.zxid, now);
-    assert_eq!(e.headers(1, &c), vec![], "xid and kind fit, but it came first");
-    // Nor is one of another kind, or of another xid.
+    assert_eq!(e.headers(1, &c), vec![], "the xid and type match, but the proposal arrived before the request");
+    // A proposal with a different xid does not match either.
     let other = transaction(c.session_id(), 2, Zxid(last.0 + 2));
     e.members[1].node.proposed(&other, now).unwrap();
     e.members[1].node.handle_committed(other.zxid, now);
@@ -220,7 +220,7 @@ fn a_learner_tells_every_session_that_was_heard_once() {
     assert_eq!(all.iter().map(|t| t.session).collect::<Vec<_>>(), vec![a.session_id(), b.session_id()]);
     at(&mut e.members[1], 10);
     e.send(1, &b, 1, OpCode::GetData, &get("/", false));
-    // Its connection goes before the next ping: what was heard of it counts all the same.
+    // The connection closes before the next ping, but its last request must still be reported.
     let conn = b.clone();
     let now = e.members[1].now;
     e.members[1].node.handle(Input::Gone { conn }, now);
@@ -260,7 +260,8 @@ fn a_word_about_nobodys_question_is_ignored() {
     e.members[1].node.synced(now);
 }
 
-/// One step of a schedule.
+/// One step of a random schedule: a request from a client, the delivery of one message on a link, or a
+/// commit.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Set(usize),
@@ -283,16 +284,16 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..120)
 }
 
-/// What a client asked, and what a naive reader of the history knows of it.
+/// A request that a client sent, with the data that is needed to check its reply.
 struct Asked {
     xid: i32,
     op: OpCode,
     value: Vec<u8>,
-    /// The last zxid that the leader had applied when a sync was asked for.
+    /// The last zxid that the leader had applied when the request was sent. Only used for syncs.
     applied: Zxid,
 }
 
-/// The register's value after each transaction.
+/// Returns the data of the test's znode after the transaction `zxid`, by replaying the history.
 fn value_at(e: &Ensemble, zxid: Zxid) -> Vec<u8> {
     let records = e.history.iter().map(|p| crate::txn::decode(&p.bytes).unwrap());
     let sets = records.filter(|r| r.header.zxid <= zxid).filter_map(|r| match r.txn {
@@ -304,9 +305,12 @@ fn value_at(e: &Ensemble, zxid: Zxid) -> Vec<u8> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
-    /// However packets and commits interleave: every session is answered in order; a write's reply
-    /// carries its own transaction's zxid, a read shows the register as of the zxid that it carries,
-    /// never earlier than what the session saw before, and a sync never lies behind the leader's past.
+    /// Checks these properties for any interleaving of messages and commits:
+    ///
+    /// * Each session gets its replies in order, and their zxids never decrease.
+    /// * The reply to a write carries the zxid of that write's transaction.
+    /// * A read returns the znode's data as of the zxid in its reply.
+    /// * A sync reflects at least what the leader had applied when the sync was sent.
     #[test]
     fn every_answer_is_that_of_a_naive_replay(schedule in steps()) {
         let mut e = Ensemble::plain(3);

@@ -1,4 +1,4 @@
-//! Listings of parents with many children, and many watches at once.
+//! Tests listings of parents with many children, and `setWatches` requests with many paths.
 
 use super::*;
 use crate::limits::{CHILDREN_COPIED, OUTGOING_HIGH_WATER, OUTGOING_PORTION, WATCHES_SET_AT_ONCE};
@@ -17,7 +17,7 @@ fn body(request: &Request<'_>) -> Vec<u8> {
     body
 }
 
-/// A world with a parent whose names are 12 pieces: three steps of work.
+/// Returns a server with a parent `/p` whose child names fill 12 pieces, which take three steps to encode.
 fn crowded() -> (World, Arc<Conn>) {
     let mut w = World::plain();
     let c = w.connect();
@@ -28,7 +28,7 @@ fn crowded() -> (World, Arc<Conn>) {
     (w, c)
 }
 
-/// Names in the reply, and those in the tree.
+/// Returns the child names in `reply`, and the child names that `/p` currently has in the tree.
 fn names(w: &World, reply: &[u8]) -> (Vec<String>, Vec<String>) {
     let mut r = Reader::new(reply);
     assert_eq!(ReplyHeader::decode(&mut r).unwrap().err, 0);
@@ -48,18 +48,18 @@ fn a_long_listing_is_made_in_steps_and_is_of_one_moment() {
     let (mut w, c) = crowded();
     let other = w.connect();
     let frame = body(&list(false));
-    assert!(!prepare(&w.shared, &c, &frame), "a first part");
+    assert!(!prepare(&w.shared, &c, &frame), "the first step encodes only some of the pieces");
     delete(&mut w, &other, "/p/n7");
     assert_eq!(w.create(&other, "/p/new", 0), 0);
     assert!(!prepare(&w.shared, &c, &frame) && !prepare(&w.shared, &c, &frame));
-    assert!(prepare(&w.shared, &c, &frame), "the piece that was changed is there, too");
+    assert!(prepare(&w.shared, &c, &frame), "the changed piece has been encoded again");
     delete(&mut w, &other, "/p/n5000");
     delete(&mut w, &other, "/p/new");
     assert!(w.feed(&c, &frame));
     let reply = w.frames(&c).remove(0);
     let (listed, there) = names(&w, &reply);
     assert_eq!(listed.len(), 3 * CHILDREN_COPIED - 2);
-    assert!(listed == there, "the answer is the parent as it is");
+    assert!(listed == there, "the reply lists the current children");
 }
 
 #[test]
@@ -69,11 +69,11 @@ fn names_are_shared_by_all_who_list_and_kept_for_nobody() {
     let frame = body(&list(false));
     while !prepare(&w.shared, &c, &frame) {}
     assert!(w.feed(&c, &frame));
-    assert!(prepare(&w.shared, &other, &frame), "they are there already");
+    assert!(prepare(&w.shared, &other, &frame), "the pieces are already encoded");
     assert!(w.feed(&other, &frame));
     let replies = [w.frames(&c), w.frames(&other)];
     assert!(replies[0] == replies[1]);
-    assert!(!prepare(&w.shared, &c, &frame), "both answers are out, and the names are gone");
+    assert!(!prepare(&w.shared, &c, &frame), "the pieces are freed once both replies have been sent");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_long_answer_leaves_in_portions_and_what_comes_later_follows_it() {
     let other = w.connect();
     assert!(w.feed(&c, &body(&list(true))));
     delete(&mut w, &other, "/p/n7");
-    assert!(c.outgoing_len() <= OUTGOING_HIGH_WATER + 100, "names are no memory of the connection");
+    assert!(c.outgoing_len() <= OUTGOING_HIGH_WATER + 100, "shared names do not count as the connection's own memory");
     let (mut bytes, mut portions) = (Vec::new(), 0);
     loop {
         let mut portion = Vec::new();

@@ -1,4 +1,5 @@
-//! Every kind of work makes progress, and steps and memory stay bounded, while clients keep the node busy.
+//! Tests that every kind of work makes progress, and that step size and memory stay bounded, while clients
+//! keep the node busy.
 
 use super::*;
 use crate::auth::DigestAlgorithm;
@@ -11,7 +12,8 @@ fn sets_of_root() -> Request<'static> {
     Request::Multi(vec![MultiOp { op: OpCode::SetData, request: set("/", b"x") }; PARTS])
 }
 
-/// Takes a turn every 10 ms for 10 s. Each client sends its request again as soon as it has the reply.
+/// Runs one turn every 10 ms for 10 s of simulated time. Four clients each send `request` again as soon as
+/// they have the reply.
 fn keep_busy(w: &mut World, op: OpCode, request: &Request<'_>, mut check: impl FnMut(&World)) {
     let clients: Vec<_> = (0..4).map(|_| w.connect()).collect();
     for _ in 0..1000 {
@@ -60,7 +62,8 @@ fn sessions_and_ttl_nodes_expire_under_load() {
 fn long_multis_in_a_row_do_not_accumulate_applied_changes() {
     let mut w = World::new(|config| config.parts_at_once = 2);
     let conn = w.connect();
-    // All of them wait, so each one is opened in the turn that proposes the one before.
+    // All multis are queued at once, so each one starts its admission in the same turn that proposes the
+    // previous one.
     (0..100).for_each(|xid| _ = w.send(&conn, xid, OpCode::Multi, &sets_of_root()));
     let mut most = 0;
     while conn.in_flight() > 0 {
@@ -72,7 +75,8 @@ fn long_multis_in_a_row_do_not_accumulate_applied_changes() {
     assert!(most <= 3 * PARTS, "{most}");
 }
 
-/// Znodes that each have a long ACL of their own, which allows a client that it also returns.
+/// Creates a znode with its own long ACL at each path. Returns the server and a connection that only the last
+/// entry of each ACL allows.
 pub(super) fn with_long_acls(paths: &[String]) -> (World, Arc<Conn>) {
     let mut w = World::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1));
     let conn = w.connect();
@@ -100,14 +104,15 @@ fn checks_of_long_acls_end_a_step_and_are_not_repeated() {
     {
         w.send(&conn, 1, op, &request);
         let steps = w.work_off();
-        assert!((4..=7).contains(&steps), "{op:?}: two lists a step, each once: {steps}");
+        assert!((4..=7).contains(&steps), "{op:?}: expected two ACLs per step, each checked once, but it took {steps} steps");
         assert_eq!(headers(&w.frames(&conn)), [(1, 0)]);
     }
 }
 
 #[test]
 fn checks_of_long_acls_count_for_queued_reads_and_for_notifications() {
-    // No verdict is cached: the reads go round more lists than a connection remembers, and the watchers are idle.
+    // No check result can come from the cache. The reads cycle through more ACLs than a connection caches,
+    // and each watcher's ping clears its cache.
     let paths: Vec<String> = (0..=ACL_CACHED_VERDICTS).map(|n| format!("/a{n}")).collect();
     let (mut w, conn) = with_long_acls(&paths);
     let watchers: Vec<_> = (0..30).map(|_| w.connect()).collect();

@@ -1,4 +1,4 @@
-//! Sessions that only their server knows.
+//! Tests local sessions, which are known only to the server that created them.
 
 use super::ensemble::Ensemble;
 use super::*;
@@ -25,11 +25,11 @@ fn a_local_session_writes_without_a_transaction_of_its_own() {
         assert_eq!(elsewhere.unwrap().session_id, 0, "no other server knows it");
         e.send(home, &c, 8, OpCode::SetData, &set("/a", b"x"));
         e.send(home, &c, 9, OpCode::CloseSession, &Request::CloseSession);
-        assert_eq!(e.headers(home, &c), vec![], "the close waits in its place");
+        assert_eq!(e.headers(home, &c), vec![], "the close waits for the earlier write");
         e.settle();
         assert_eq!((e.headers(home, &c), c.phase()), (vec![(8, 0), (9, 0)], Phase::Closed));
         assert_eq!(e.history.len(), 2);
-        assert!(format!("{:?}", e.leader().node.role()).contains("owners: {}"), "nothing is kept of it");
+        assert!(format!("{:?}", e.leader().node.role()).contains("owners: {}"), "the leader keeps no owner for the closed session");
         e.assert_equal();
     }
 }
@@ -47,14 +47,14 @@ fn the_first_ephemeral_makes_it_the_ensembles() {
             _ => create("/e", 1),
         };
         assert_eq!(e.ask(home, &c, op, &request), 0);
-        assert_eq!(e.history.len(), 2, "the session's transaction and the create's");
+        assert_eq!(e.history.len(), 2, "one transaction for the upgrade and one for the create");
         let id = c.session_id();
         for member in &e.members {
             assert!(member.shared.store().sessions.contains_key(&id.0));
             assert_eq!(member.shared.store().tree.ephemerals(id.0).count(), 1);
         }
         let (moved, taken) = e.connect_as(1 - home, id.0, password(id).to_vec());
-        assert_eq!(taken.unwrap().session_id, id.0, "now it can move");
+        assert_eq!(taken.unwrap().session_id, id.0, "an upgraded session can move to another server");
         assert_eq!(e.ask(1 - home, &moved, OpCode::CloseSession, &Request::CloseSession), 0);
         assert!(e.leader().shared.store().tree.ephemerals(id.0).next().is_none());
         e.assert_equal();

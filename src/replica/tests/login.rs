@@ -1,4 +1,5 @@
-//! Logins by SASL: replies, identities, refusals. The exchange is played by the test.
+//! Tests SASL authentication: the replies, the resulting identities, and refusals. The tests supply the
+//! result of each SASL step instead of running a real mechanism.
 
 use super::*;
 use crate::auth::enforce::Enforcement;
@@ -30,7 +31,7 @@ fn refused() -> SaslStep {
     SaslStep::Refused(Refusal::new(Reason::KrbSkew, "412 s"))
 }
 
-/// Xid, zxid, error and token of the one frame that waits.
+/// Returns the xid, zxid, error code and token of the connection's only queued reply.
 fn answer(w: &mut World, conn: &Conn) -> (i32, i64, i32, Option<Vec<u8>>) {
     let frames = w.frames(conn);
     assert_eq!(frames.len(), 1);
@@ -94,7 +95,7 @@ fn a_refusal_at_the_end_is_answered_at_once_and_closed_later() {
     assert_eq!(finish_sasl(&w.shared, &c, 2, refused()), SaslEnd::ClosesLater(Reason::KrbSkew));
     assert_eq!(answer(&mut w, &c), (2, 0, -115, None));
     assert!(!c.take_outgoing(&mut Vec::new()).close_after);
-    assert_eq!(c.phase(), Phase::Closed, "nothing more is taken from it");
+    assert_eq!(c.phase(), Phase::Closed, "no more requests are read from the connection");
 }
 
 #[test]
@@ -111,6 +112,8 @@ fn failed_clients_are_kept_where_that_is_asked_for_and_no_login_is_required() {
     assert_eq!(finish_sasl(&w.shared, &c, 1, refused()), SaslEnd::Closes(Reason::KrbSkew));
 }
 
+/// With `allowSaslFailedClients`, a connection survives only a limited number of failed authentication
+/// attempts.
 #[test]
 fn a_client_that_begins_again_and_again_is_kept_a_few_times() {
     let mut w = world(None, true);
@@ -181,6 +184,7 @@ fn end(w: &mut World, conn: &Arc<Conn>) {
     w.sync();
 }
 
+/// If SASL is required, a new session ends together with the connection whose authentication failed.
 #[test]
 fn a_session_that_was_made_for_whoever_is_refused_ends() {
     let lives = |w: &World, c: &Conn| w.shared.sessions.lock().get(c.session_id()).is_some();
@@ -210,7 +214,7 @@ fn a_session_that_was_renewed_outlives_the_refusal() {
     finish_sasl(&w.shared, &again, 1, refused());
     end(&mut w, &again);
     let (c, response) = w.connect_as(id.0, password);
-    assert_eq!(response.map(|r| r.session_id), Some(id.0), "its session stands");
+    assert_eq!(response.map(|r| r.session_id), Some(id.0), "the session is still alive");
     log_in(&mut w, &c, "hdfs@R");
     assert_eq!(w.ask(&c, OpCode::GetData, &get("/mine", false)).0.err, 0);
 }

@@ -1,4 +1,5 @@
-//! Multis and reads that take several steps: clients and the log get what one step would have given them.
+//! Tests that multis and reads that take several steps produce the same replies, events and log entries as
+//! they would in a single step.
 
 use super::ensemble::Ensemble;
 use super::*;
@@ -32,7 +33,7 @@ fn list(path: &str) -> MultiOp<'_> {
     MultiOp { op: OpCode::GetChildren, request }
 }
 
-/// Takes steps until the tree shows a part of a multi.
+/// Runs the node until a multi is partly applied to the tree.
 fn until_midway(w: &mut World) {
     for _ in 0..100 {
         if !w.shared.store().tree.is_whole() {
@@ -41,7 +42,7 @@ fn until_midway(w: &mut World) {
         w.sync();
         w.node.handle_timeout(w.now);
     }
-    panic!("no multi is applied in portions");
+    panic!("no multi was applied in several steps");
 }
 
 #[derive(Default)]
@@ -58,7 +59,8 @@ impl Observe for Audit {
     }
 }
 
-/// A part by its number: few paths, so that parts meet and many multis fail.
+/// Maps a number to a part of a multi. Only a few paths are used, so that parts conflict and many multis
+/// fail.
 fn part(n: u8) -> MultiOp<'static> {
     let path = ["/a", "/b", "/a/c", "/s-"][usize::from(n % 4)];
     let (op, request) = match n / 4 {
@@ -72,8 +74,9 @@ fn part(n: u8) -> MultiOp<'static> {
     MultiOp { op, request }
 }
 
-/// All that leaves a server for these multis: replies, events, log entries and decisions. After each one the
-/// server takes so many steps.
+/// Runs the multis on a standalone server and returns all of its output: the replies and events, the log
+/// entries, and the audit decisions. Each element of `multis` holds the parts of a multi and the number of
+/// steps to run after sending it.
 fn outputs(parts_at_once: usize, multis: &[(Vec<u8>, u8)]) -> (Vec<Vec<u8>>, Vec<Proposal>, Vec<String>) {
     let audit = Arc::new(Audit::default());
     let node = |config, recovered, now, _| Node::new(config, recovered, now, audit.clone());
@@ -141,7 +144,7 @@ fn nobody_sees_a_part_of_a_multi() {
     w.ask(&reader, OpCode::Exists, &Request::Exists { path: "/n0".into(), watch: true });
     w.send(&writer, 1, OpCode::Multi, &creates(&names(7), 0));
     w.send(&reader, 2, OpCode::GetData, &get("/n0", false));
-    assert_eq!(headers(&w.frames(&reader)), [(2, Code::NoNode.number())], "reads go on beside the admission");
+    assert_eq!(headers(&w.frames(&reader)), [(2, Code::NoNode.number())], "reads are still answered during admission");
     until_midway(&mut w);
     w.send(&reader, 3, OpCode::GetData, &get("/n6", false));
     assert!(xids(&mut w, &reader).is_empty() && w.shared.begin_snapshot().is_none());

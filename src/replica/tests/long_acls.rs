@@ -1,4 +1,5 @@
-//! A connection pays once for a long ACL, yields when the lists differ, and never gets an outdated verdict.
+//! Tests the checking of long ACLs. A connection checks each ACL only once, yields its thread when it has to
+//! check many different ones, and never uses an outdated cached result.
 
 use super::load::with_long_acls;
 use super::*;
@@ -13,7 +14,7 @@ fn read(w: &mut World, conn: &Arc<Conn>, path: &str) -> i32 {
     w.ask(conn, OpCode::GetData, &get(path, false)).0.err
 }
 
-/// Reads the paths, and returns how often the connection's task would have yielded.
+/// Reads the paths, and returns how many times the connection's task would have yielded.
 fn yields<'p>(w: &mut World, conn: &Arc<Conn>, paths: impl IntoIterator<Item = &'p str>) -> usize {
     let yields_after = |path: &&str| {
         assert_eq!(read(w, conn, path), 0);
@@ -22,7 +23,7 @@ fn yields<'p>(w: &mut World, conn: &Arc<Conn>, paths: impl IntoIterator<Item = &
     paths.into_iter().filter(yields_after).count()
 }
 
-/// Replaces the ACL of `/a` by a long one that only a super user passes.
+/// Replaces the ACL of `/a` with a long one that `conn` can pass only as a super user.
 fn lock_out(w: &mut World, conn: &Arc<Conn>) {
     let entry = |n| Acl { perms: perms::ALL, id: Id::new("digest", format!("u{n}:x")) };
     let request = Request::SetAcl { path: "/a".into(), acl: (0..8001).map(entry).collect(), version: -1 };
@@ -90,7 +91,7 @@ fn the_changes_of_a_multi_check_a_long_acl_once_for_each_watcher() {
     let sets = vec![MultiOp { op: OpCode::SetData, request: set("/a", b"x") }; 20];
     w.send(&conn, 1, OpCode::Multi, &Request::Multi(sets));
     let steps = w.work_off();
-    assert!(steps <= 6, "nine checks a step: {steps}");
+    assert!(steps <= 6, "expected nine checks per step, but it took {steps} steps");
     assert!(watchers.iter().all(|watcher| w.frames(watcher).len() == 20));
 }
 

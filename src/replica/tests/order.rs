@@ -1,4 +1,4 @@
-//! In which order replies and events leave, and what is refused on the way.
+//! Tests the order of replies and watch events, and how failed or invalid requests are answered.
 
 use super::*;
 

@@ -1,11 +1,13 @@
-//! `setWatches` and ACLs: a client gets the missed events that it may read, whenever it authenticates, and no others.
+//! Tests how `setWatches` interacts with ACLs. A client gets only the missed events that it may read, and it
+//! gets them whether it authenticates before or after `setWatches`.
 
 use super::*;
 use crate::auth::sasl::{Login, Mechanism, SaslStep};
 use crate::limits::WITHHELD_EVENTS_BYTES;
 use crate::proto::{EventKind, SetWatches};
 
-/// A server on which only `hdfs@R` and the digest user `owner` may read `/secret`, and the owner's connection.
+/// Returns a server on which only `hdfs@R` and the digest user `owner` may read `/secret`, together with the
+/// owner's connection.
 fn with_secret() -> (World, Arc<Conn>) {
     let mut w = World::new(|config| config.providers.sasl = true);
     let owner = w.connect();
@@ -35,7 +37,7 @@ fn log_in(w: &mut World, conn: &Arc<Conn>, principal: &str) {
     sasl_step(w, conn, SaslStep::Done { last: None, login });
 }
 
-/// Sets a data, an exists and a child watch on each path.
+/// Sends a `setWatches` request with a data watch, an exists watch and a child watch on each path.
 fn set_watches(w: &mut World, conn: &Arc<Conn>, seen: i64, paths: &[&str]) {
     let paths = || paths.iter().map(|path| (*path).into()).collect();
     let lists = SetWatches {

@@ -1,4 +1,5 @@
-//! Every rule of the table, enforced: alone and as a part, with every set of permissions.
+//! Tests that every rule in the permission table (`auth::rules`) is enforced for every combination of
+//! permissions, both for single requests and for parts of a multi.
 
 use super::*;
 use crate::auth::rules::{PartOf, Rule, part_of, rule};
@@ -6,7 +7,8 @@ use crate::proto::MultiHeader;
 
 const ME: &str = "me:hash";
 
-/// A request of `op` that is about `/vault`: the znode itself, or a child of it.
+/// Returns a request of type `op` that the ACL of `/vault` governs, because it targets that znode or one of
+/// its children.
 fn request(op: OpCode) -> Option<Request<'static>> {
     let (vault, child) = ("/vault".into(), "/vault/child".into());
     let new = |kind, flags| {
@@ -32,7 +34,8 @@ fn request(op: OpCode) -> Option<Request<'static>> {
     })
 }
 
-/// A world where whoever holds [`ME`] has exactly `granted` on `/vault`.
+/// Returns a server and a connection with the identity [`ME`], which has exactly the permissions `granted` on
+/// `/vault`.
 fn vault(granted: i32) -> (World, Arc<Conn>) {
     let mut w = World::new(|config| {
         config.providers.digest = Some(crate::auth::DigestAlgorithm::Sha1);
@@ -48,7 +51,7 @@ fn vault(granted: i32) -> (World, Arc<Conn>) {
     (w, me)
 }
 
-/// The code of the first part's result.
+/// Returns the error code of the first part in the reply to a multi.
 fn part_code(body: &[u8]) -> i32 {
     let mut r = Reader::new(body);
     let header = MultiHeader::decode(&mut r).unwrap();
@@ -61,7 +64,8 @@ fn what_the_table_asks_for_is_enough_and_nothing_less_is() {
     for op in OpCode::ALL.iter().copied() {
         let bits = rule(op).bits();
         let Some(request) = request(op) else {
-            // What is not tried here asks for no list of a znode, or is not served alone.
+            // An operation may be skipped here only if it needs no permission, or if its rule does not refer
+            // to a single ordinary znode: reconfiguration, multis, and the server's own operations.
             let elsewhere = matches!(rule(op), Rule::Config(_) | Rule::PerPart | Rule::ServerOnly);
             assert!(bits == 0 || elsewhere, "{op:?} has a rule and no test");
             continue;

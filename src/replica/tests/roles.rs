@@ -1,4 +1,5 @@
-//! What a node is to its ensemble: leading, looking, reading only; and what leaders refuse.
+//! Tests a node in each of its roles (leading, learning, looking and read-only), the changes between them,
+//! and the requests that a leader refuses.
 
 use super::ensemble::Ensemble;
 use super::*;
@@ -15,7 +16,7 @@ fn forwarded(session: i64, op: i32, record: &[u8]) -> Forwarded {
     Forwarded { session: SessionId(session), cxid: 3, op, record: Bytes::copy_from_slice(record) }
 }
 
-/// The transactions that a node wants logged.
+/// Takes and decodes the transactions that the node has proposed since the last call.
 fn made(w: &mut World) -> Vec<Record> {
     let mut appends = Vec::new();
     w.node.take_appends(&mut appends);
@@ -69,7 +70,7 @@ fn a_leader_gives_every_session_a_full_time_out_and_takes_back_its_orphans_by_tr
         w.node.handle_timeout(w.now);
         ended.extend(made(&mut w).iter().map(|record| (tick, record.header.client_id)));
     }
-    assert_eq!(ended, vec![(65, 5)], "its time began with the role");
+    assert_eq!(ended, vec![(65, 5)], "the timeout counts from the start of the role");
 }
 
 #[test]
@@ -178,7 +179,7 @@ fn looking_ends_every_connection_and_the_tree_becomes_the_durable_log() {
     let found = |w: &World, path: &str| w.shared.store().tree.find(path).is_some();
     assert!(found(w, "/a") && found(w, "/b") && !found(w, "/c"));
     assert_eq!((w.node.last_proposed(), w.node.in_process()), (Zxid(last.0 + 2), 0));
-    assert!(w.frames(&c).is_empty(), "and nobody was answered");
+    assert!(w.frames(&c).is_empty(), "the client got no reply");
     let stranger = w.ask_session(0, vec![], false);
     assert_eq!(stranger.phase(), Phase::Closed);
     w.node.lead(2, w.now);
@@ -275,7 +276,7 @@ fn a_read_only_server_serves_reads_to_those_who_accept_it() {
     assert_eq!((c.phase(), taken.unwrap().session_id), (Phase::Closed, response.session_id));
     assert_eq!(w.ask(&again, OpCode::CloseSession, &Request::CloseSession).0.err, 0);
     w.node.lead(4, w.now);
-    assert!(made(&mut w).is_empty(), "nothing of it is in any log");
+    assert!(made(&mut w).is_empty(), "read-only mode produced no transaction");
 }
 
 #[test]
@@ -327,7 +328,7 @@ fn a_sync_of_a_learner_does_not_wait_for_later_writes() {
     assert_eq!(e.headers(1, &writer), vec![(1, 0)]);
 }
 
-/// A transaction whose digest is not what it makes of the tree.
+/// Returns a proposal whose digest does not match the tree that results from applying it.
 fn lie(zxid: Zxid) -> Proposal {
     let header = TxnHeader { client_id: 1, cxid: 1, zxid, time: 1, kind: kind::CREATE };
     let acl = vec![Acl::open()];
@@ -347,7 +348,7 @@ fn a_replica_that_differs_serves_nobody_until_its_state_is_replaced() {
     let lies = lie(Zxid(agreed.0 + 1));
     w.node.proposed(&lies, w.now).unwrap();
     w.node.handle_committed(lies.zxid, w.now);
-    let found = w.node.divergence().expect("it was noticed").clone();
+    let found = w.node.divergence().expect("the divergence was detected").clone();
     assert_eq!((found.zxid, found.recorded, found.agreed), (lies.zxid, 4711, Some(agreed)));
     assert_eq!(found.transaction, lies.bytes);
     assert_eq!(found.file_name(), format!("divergence.{:x}", lies.zxid.0));
@@ -361,7 +362,8 @@ fn a_replica_that_differs_serves_nobody_until_its_state_is_replaced() {
     w.node.serve(1, w.now);
     assert!(w.node.divergence().is_none());
     assert_eq!(w.ask_session(0, vec![], false).phase(), Phase::Connecting);
-    // The same difference again, from the start: reported, and served as ZooKeeper does.
+    // The new state also differs before it has matched any digest, so another snapshot would not help. The
+    // member reports the mismatch and keeps serving, as ZooKeeper does.
     let again = lie(Zxid(agreed.0 + 9));
     w.node.proposed(&again, w.now).unwrap();
     w.node.handle_committed(again.zxid, w.now);

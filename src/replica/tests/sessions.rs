@@ -1,4 +1,4 @@
-//! Sessions: moving, ending, expiring.
+//! Tests how sessions are resumed, closed and expired.
 
 use super::*;
 
@@ -9,7 +9,7 @@ fn a_session_moves_with_its_password_alone() {
     let id = a.session_id();
     let (_, refused) = w.connect_as(id.0, vec![9; 16]);
     assert_eq!(refused.unwrap().session_id, 0);
-    assert_eq!(a.phase(), Phase::Established, "a stranger must not disturb the holder");
+    assert_eq!(a.phase(), Phase::Established, "a wrong password must not affect the session's current connection");
     let (b, taken) = w.connect_as(id.0, crate::session::password(id).to_vec());
     assert_eq!(taken.unwrap().session_id, id.0);
     assert_eq!((a.phase(), b.phase()), (Phase::Closed, Phase::Established));
@@ -64,7 +64,7 @@ fn closing_leaves_what_another_session_has_made_anew() {
     w.sync();
     let owner = w.shared.store().tree.get("/e").map(|node| node.persisted().ephemeral_owner);
     assert_eq!(owner, Some(b.session_id().0));
-    assert!(w.notes.0.lock().is_empty(), "the digest of the tree is what was foreseen");
+    assert!(w.notes.0.lock().is_empty(), "the tree's digest matches the one predicted at admission");
 }
 
 #[test]

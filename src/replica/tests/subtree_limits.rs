@@ -1,4 +1,4 @@
-//! The limit of a subtree while a long multi is applied in steps.
+//! Tests that a subtree's znode limit is enforced correctly while a long multi is only partly applied.
 
 use super::*;
 use crate::config::fair_share::{Figures, Limit, Subject};

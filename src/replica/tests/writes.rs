@@ -1,4 +1,5 @@
-//! Writes: multi, limits, reaping, ACLs; and that admission and apply agree.
+//! Tests writes: multis, a full disk, the expiry of containers and TTL nodes, and ACLs. Also tests that
+//! admission correctly predicts the result of applying each write.
 
 use super::*;
 use proptest::prelude::*;
@@ -87,7 +88,7 @@ fn acl_masking_and_any_of() {
     assert!(seen[0].id.id.starts_with("bob:") && seen[0].id.id.len() > 8);
 }
 
-/// A small vocabulary of writes that collide often.
+/// Generates writes on a small set of paths, so that they often conflict.
 fn arbitrary_write() -> impl Strategy<Value = (OpCode, Request<'static>)> {
     let path = prop_oneof![
         Just("/a"),
@@ -121,12 +122,13 @@ fn arbitrary_write() -> impl Strategy<Value = (OpCode, Request<'static>)> {
         let ops = ops.map(|(op, request)| MultiOp { op, request }).collect();
         (OpCode::Multi, Request::Multi(ops))
     });
-    prop_oneof![4 => single.prop_filter("check stands in multis alone", |(op, _)| *op != OpCode::Check), 1 => multi]
+    prop_oneof![4 => single.prop_filter("check is valid only inside a multi", |(op, _)| *op != OpCode::Check), 1 => multi]
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
-    /// Whatever is under way, also while sessions end: what admission expects is what applying makes, digest by digest.
+    /// The digest that admission predicts for each transaction must match the tree after that transaction is
+    /// applied. This holds for any mix of writes in flight, including while sessions are being closed.
     #[test]
     fn admission_and_apply_agree(
         writes in proptest::collection::vec((arbitrary_write(), 0usize..4, 0u8..8, any::<bool>()), 1..60)
