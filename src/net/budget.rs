@@ -1,14 +1,12 @@
-//! The budget of large requests: `largeRequestThreshold`, `largeRequestMaxBytes`.
+//! Limits the memory used by large requests (`largeRequestThreshold`, `largeRequestMaxBytes`).
 //!
-//! # Invariants
-//!
-//! * What is taken is given back exactly once, when the last holder of the request's
-//!   body lets go of it.
+//! All client connections share one [`LargeBudget`]. Each large request reserves its length in the budget and
+//! receives a [`LargeGuard`], which releases the bytes when it is dropped.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Counts the bytes of large requests that are in the server.
+/// Counts the bytes of the large requests that the server is currently processing.
 #[derive(Debug)]
 pub struct LargeBudget {
     threshold: usize,
@@ -17,18 +15,20 @@ pub struct LargeBudget {
 }
 
 impl LargeBudget {
-    /// Requests above `threshold` bytes are large and may have `limit` bytes together.
+    /// Creates a budget. A request of more than `threshold` bytes is large, and all large requests together
+    /// may use up to `limit` bytes.
     pub fn new(threshold: usize, limit: usize) -> LargeBudget {
         LargeBudget { threshold, limit, taken: AtomicUsize::new(0) }
     }
 
-    /// Could a request of `length` bytes be taken now?
+    /// Returns whether a request of `length` bytes would fit now. This reserves nothing, so a later
+    /// [`LargeBudget::reserve`] can still fail.
     pub fn has_room(&self, length: usize) -> bool {
         length <= self.threshold || self.taken.load(Ordering::Relaxed).saturating_add(length) <= self.limit
     }
 
-    /// Takes a request of `length` bytes; `None` when there is no room. A request that is
-    /// not large takes nothing.
+    /// Reserves room for a request of `length` bytes, or returns `None` if the budget is exhausted. A request
+    /// that is not large always succeeds and reserves nothing.
     pub fn take(self: &Arc<Self>, length: usize) -> Option<LargeGuard> {
         if length <= self.threshold {
             return Some(LargeGuard { budget: Arc::clone(self), length: 0 });
@@ -38,13 +38,13 @@ impl LargeBudget {
         taken.ok().map(|_| LargeGuard { budget: Arc::clone(self), length })
     }
 
-    /// Bytes of large requests in the server.
+    /// Returns the number of bytes currently reserved.
     pub fn taken(&self) -> usize {
         self.taken.load(Ordering::Relaxed)
     }
 }
 
-/// A large request's share; gives it back when dropped.
+/// One request's reservation in a [`LargeBudget`]. Dropping the guard releases it.
 #[derive(Debug)]
 pub struct LargeGuard {
     budget: Arc<LargeBudget>,

@@ -1,22 +1,58 @@
-//! One client connection: a hand-written poll loop over any byte stream.
+//! The poll loop of one client connection, over any byte stream (TCP or TLS).
 //!
-//! Bytes are read into a buffer of the worker thread and frames are parsed straight
-//! out of it; answers collect in another such buffer and leave with one write. An
-//! idle connection owns neither.
+//! A [`Connection`] reads bytes, splits them into frames, passes the frames to its [`Service`], and writes
+//! the replies and watch events that the service has queued for the client.
+//!
+//! # Buffers
+//!
+//! The future is written by hand so that it can borrow the buffers of the worker thread (see the `scratch`
+//! module) for the duration of one poll. Bytes are read into the thread's input buffer and frames are parsed
+//! in place. The thread's output buffer is lent to the service to collect the replies. Bytes stay with the
+//! connection only if they must outlive the poll: an incomplete frame, frames that cannot be processed yet,
+//! or output that the socket did not accept. An idle connection therefore owns no buffer.
+//!
+//! The requests from one read are submitted to the core loop as one batch. The replies that the service
+//! produces for them immediately are sent with one write, provided that the socket accepts it.
+//!
+//! # One poll
+//!
+//! Each poll repeats these steps up to [`READS_PER_POLL`] times:
+//!
+//! 1. If a four-letter word is being answered, wait for the answer.
+//! 2. Process complete frames that are left over from an earlier read.
+//! 3. Take the queued output from the service and write it to the socket.
+//! 4. Finish if the write failed, the connection was killed, a pending close has no output left to wait for,
+//!    or the client has left too much output unread.
+//! 5. If backpressure applies, return `Pending` without reading.
+//! 6. Read from the socket and process the frames that arrived. Their replies are written in step 3 of the
+//!    next iteration.
+//!
+//! The task is woken when the socket becomes ready, or through its [`TaskWaker`](super::TaskWaker) when
+//! another thread has queued output, lifted a hold or killed the connection.
+//!
+//! # Backpressure
+//!
+//! The connection stops processing frames and stops reading while [`Service::flow`] returns [`Flow::Hold`],
+//! or while at least [`OUTGOING_HIGH_WATER`] bytes of output are unsent. TCP flow control then slows the
+//! client down. Output can still grow, for example through watch events, so the connection is closed if the
+//! socket is full and more than [`OUTGOING_HARD`] bytes are waiting.
+//!
+//! # Fairness
+//!
+//! Many connections share a worker thread. A connection yields to the others, by waking itself and returning
+//! `Pending`, in these cases:
+//!
+//! * It has run [`READS_PER_POLL`] iterations.
+//! * It has sent one chunk of a long reply. It buffers only one such chunk at a time.
+//! * The service has deferred a frame ([`FrameOutcome::Deferred`]).
+//! * It has completed a read for a client that is over its fair-share limit.
 //!
 //! # Invariants
 //!
-//! * Frames are handed on in order, each after [`Service::flow`] has said that the
-//!   connection may go on; while it says hold, nothing is read.
-//! * Outgoing bytes leave in the order in which they came. Above
-//!   [`OUTGOING_HIGH_WATER`] no further frame is looked at; above [`OUTGOING_HARD`]
-//!   the connection ends.
-//! * Of a long answer the connection has one portion at a time. After each portion, and after each part of the work
-//!   for a long answer, the other connections of the thread have their turn; so they have after each read of a client that
-//!   is over its limit.
-//! * What one read brought goes to the core in one piece, and its answers to the
-//!   socket in one write, whenever the socket takes it.
-//! * [`Service::closed`] is called exactly once, also when the task is dropped.
+//! * Frames are passed to the service in the order in which they arrived, and [`Service::flow`] is checked
+//!   before each one.
+//! * Output is written in the order in which it was queued.
+//! * [`Service::closed`] is called exactly once, even if the task is dropped before it completes.
 
 use std::future::Future;
 use std::io;
@@ -39,43 +75,57 @@ use super::stage::{First, Stage};
 use crate::limits::{OUTGOING_HARD, OUTGOING_HIGH_WATER, READS_PER_POLL};
 use crate::types::Now;
 
-/// What a connection is told when it starts.
+/// Limits on request sizes, shared by all connections of a listener.
 #[derive(Debug, Clone)]
 pub struct ConnectionLimits {
-    /// `jute.maxbuffer`.
+    /// Maximum length of a frame's body in bytes (`jute.maxbuffer`).
     pub max_frame: usize,
-    /// `largeRequestThreshold` and `largeRequestMaxBytes`.
+    /// The budget for large requests (`largeRequestThreshold`, `largeRequestMaxBytes`), if one is configured.
     pub large: Option<Arc<LargeBudget>>,
 }
 
-/// The task of one connection.
+/// A future that serves one client connection and completes when the connection is closed. The module
+/// documentation describes how it works.
 pub struct Connection<S, V: Service> {
     stream: S,
     service: Arc<V>,
+    /// This connection's entry in the registry. It also gives access to the service's per-client state and to
+    /// the waker.
     place: Admission<V::Client>,
     limits: Arc<ConnectionLimits>,
     stage: Stage,
+    /// Bytes that have been read but not processed: an incomplete frame, or complete frames that must wait.
     left: Leftover,
-    /// Bytes of the frame at the front of `left`, when it is not complete.
+    /// Total size, including the length prefix, of the frame at which parsing last stopped because the frame
+    /// was incomplete or deferred. It is 4 while the length prefix itself is incomplete.
     whole: usize,
+    /// Output that has been taken from the service. The bytes from `write_offset` onwards are not written
+    /// yet.
     unsent: Vec<u8>,
+    /// Number of bytes at the start of `write_buffer` that the socket has already accepted.
     sent: usize,
-    /// Why the connection ends when `unsent` is empty.
+    /// Set once the connection is due to close. No further frames are processed, and the connection closes
+    /// with this reason as soon as its remaining output has been written.
     ending: Option<CloseReason>,
-    /// The service keeps bytes back: they leave before the connection ends.
+    /// The service has output that it may not release yet
+    /// ([`OutputStatus::withheld`](super::OutputStatus::withheld)). A pending close waits for that output.
     held: bool,
-    /// The service has more of a long answer, to be taken when `unsent` is sent.
+    /// The service has further chunks of a long reply. The next one is taken when `write_buffer` has been
+    /// written completely.
     more: bool,
-    /// The frame at the front of `left` is offered again after other connections have run.
+    /// The service has deferred the first frame in `leftover`. The task yields, and offers the frame again in
+    /// a later poll.
     later: bool,
-    /// The service knows that it is over.
+    /// [`Service::closed`] has been called, so `Drop` must not call it again.
     over: bool,
-    /// The short way out, which others use too.
+    /// Lets other threads write replies to the socket without waking this task. Only plaintext TCP
+    /// connections have one.
     writer: Option<Arc<DirectWriter<V>>>,
 }
 
 impl<V: Service> Connection<PlainStream, V> {
-    /// A connection without TLS: its answers may be sent by whoever has them.
+    /// Creates a plaintext connection. Other threads can write its replies directly to the socket with
+    /// [`TaskWaker::send`](super::TaskWaker::send).
     pub fn plain(
         stream: TcpStream,
         service: Arc<V>,
@@ -97,7 +147,7 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
     V: Service,
 {
-    /// A connection that was admitted; run it by awaiting it.
+    /// Creates a connection for a client that the registry has admitted. Await it to serve the client.
     pub fn new(
         stream: S,
         service: Arc<V>,
@@ -123,35 +173,49 @@ where
         }
     }
 
+    /// Returns the runtime that this connection should move to, or `None` if it should stay on the current
+    /// one.
     pub(super) fn moves_to(&self) -> Option<Handle> {
         self.service.moves_to(self.place.client())
     }
 
-    /// Goes on as far as it can without waiting.
+    /// Runs the poll loop described in the module documentation. Returns `Ready` with the reason when the
+    /// connection must be closed.
     fn drive(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<CloseReason> {
+        // The task is running and checks for backpressure itself, so direct writers need not wake it for
+        // that.
         self.say_waiting(false);
         for _ in 0..READS_PER_POLL {
             ready!(self.poll_word(cx));
             self.go_on_with_leftover(scratch);
+            // A write that returns `Pending` does not end the poll. It has registered the waker with the
+            // socket, and the connection may keep reading until the backlog reaches the high-water mark.
             let sent = self.send(cx, scratch);
             self.service.note_unsent(self.place.client(), self.unsent.len() - self.sent);
             let killed = self.place.waker().killed();
             match sent {
                 Poll::Ready(Err(e)) => return Poll::Ready(CloseReason::Io(e)),
+                // A killed connection gets the one write attempt above, but does not wait for a full socket
+                // to drain.
                 Poll::Ready(Ok(())) | Poll::Pending if killed.is_some() => {
                     return Poll::Ready(killed.map_or(CloseReason::Shutdown, CloseReason::from));
                 }
                 Poll::Ready(Ok(())) => {
+                    // Everything taken from the service is written. If the service still withholds output,
+                    // the close has to wait, or the client would lose its last replies.
                     if !self.held
                         && let Some(why) = self.ending.take()
                     {
                         return Poll::Ready(why);
                     }
+                    // Yield between the chunks of a long reply.
                     if self.more {
                         break;
                     }
                 }
                 Poll::Pending => {
+                    // The socket is full. Backpressure stops new requests, but not watch events, so the
+                    // backlog needs a hard limit as well.
                     let unsent = self.backlog();
                     if unsent > OUTGOING_HARD {
                         return Poll::Ready(CloseReason::SlowReader { unsent });
@@ -159,17 +223,24 @@ where
                 }
             }
             if !self.flows() {
+                // Another thread can lift the backpressure and send its reply directly, and it wakes this
+                // task only if the waiting flag is set. Setting the flag before checking again prevents a
+                // lost wakeup: either that thread sees the flag, or the second check sees its change.
                 self.say_waiting(true);
                 if !self.flows() {
+                    // The socket wakes the task if a write is pending. Otherwise the service does.
                     return Poll::Pending;
                 }
-                self.say_waiting(false); // it was let go meanwhile, by somebody who saw no need to wake it
+                self.say_waiting(false); // The backpressure ended between the two checks.
             }
+            // Let other connections run before the deferred frame is offered again.
             if self.later {
                 break;
             }
+            // Complete frames are still buffered, typically because the backlog was too large until the write
+            // above. Process them before reading more, which also keeps `leftover` bounded.
             if !self.awaits_bytes() {
-                continue; // what was held back for its answers' size may go on: they have left
+                continue;
             }
             let mut buffer = ReadBuf::new(&mut scratch.input);
             match ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer)) {
@@ -183,35 +254,45 @@ where
                 break;
             }
         }
-        cx.waker().wake_by_ref(); // this peer sends without a pause, or its answer is long: others first
+        // The connection is yielding voluntarily and may have more work, so nothing else is certain to wake
+        // it. Reschedule the task, which lets the thread's other connections run first.
+        cx.waker().wake_by_ref();
         Poll::Pending
     }
 
-    /// Bytes that the peer has not taken yet.
+    /// Returns the number of output bytes that the socket has not accepted yet, including those still queued
+    /// in the service.
     fn backlog(&self) -> usize {
         self.unsent.len() - self.sent + self.service.outgoing_len(self.place.client())
     }
 
-    /// May another frame be looked at?
+    /// Returns whether the next frame may be processed: the connection is not closing and no backpressure
+    /// applies.
     fn flows(&self) -> bool {
         self.ending.is_none()
             && self.service.flow(self.place.client()) == Flow::Read
             && self.backlog() < OUTGOING_HIGH_WATER
     }
 
-    /// Is it of use to read? Not while whole frames wait that were read before.
+    /// Returns whether the connection needs more bytes to make progress. It does not while `leftover` starts
+    /// with a complete frame or an invalid length.
     fn awaits_bytes(&self) -> bool {
+        // In the initial stage the bytes may be a four-letter word, which must not be interpreted as a
+        // length.
         matches!(self.stage, Stage::First)
             || matches!(front(self.left.bytes(), self.limits.max_frame), Front::Partial(_))
     }
 
-    /// `n` bytes arrived in the thread's buffer.
+    /// Processes the `n` bytes that were just read into the thread's input buffer.
     fn take_in(&mut self, n: usize, scratch: &mut Scratch) {
         let now = self.service.now();
         self.place.touch(now.mono);
         self.service.lend(self.place.client(), &mut scratch.output);
         let mut arrived = scratch.input.get(..n).unwrap_or_default();
         let mut batch = V::Batch::default();
+        // First complete the frame that an earlier read left unfinished. Copy only the bytes that it is
+        // missing, so that the frames after it can be parsed in place. This takes an extra iteration if the
+        // length prefix was incomplete too.
         while !self.left.is_empty() && !arrived.is_empty() && self.ending.is_none() {
             let missing = self.whole.saturating_sub(self.left.bytes().len());
             let (head, rest) = arrived.split_at(missing.min(arrived.len()));
@@ -219,20 +300,24 @@ where
             arrived = rest;
             self.parse_leftover(now, &mut batch);
             if !self.awaits_bytes() {
-                break; // held back: the rest waits behind it
+                // The frame is complete but must wait. The remaining bytes are appended to it below.
+                break;
             }
         }
+        // The common case: no earlier bytes are waiting, so frames are parsed directly from the input buffer.
         if self.left.is_empty() {
             let used = self.parse(arrived, now, &mut batch);
             arrived = arrived.get(used..).unwrap_or_default();
         }
+        // The next read on this thread overwrites the input buffer, so unprocessed bytes must be copied. A
+        // closing connection discards them.
         if self.ending.is_none() {
             self.left.extend(arrived, self.whole);
         }
         self.service.submit(batch);
     }
 
-    /// Frames that had to wait, now that the connection may go on.
+    /// Processes the complete frames in `leftover`, unless backpressure still applies.
     fn go_on_with_leftover(&mut self, scratch: &mut Scratch) {
         if self.left.is_empty() || self.awaits_bytes() || !self.flows() {
             return;
@@ -242,26 +327,33 @@ where
         let now = self.service.now();
         self.parse_leftover(now, &mut batch);
         if self.later {
-            // The client is not idle: its socket is not read until the server has caught up with these frames.
+            // The socket is not read until the server has caught up with these frames, so the client's pings
+            // go unseen. Record activity to keep the connection from being closed as idle.
             self.place.touch(now.mono);
         }
         self.service.submit(batch);
     }
 
+    /// Runs `parse` on `leftover` and removes the bytes that it consumed.
     fn parse_leftover(&mut self, now: Now, batch: &mut V::Batch) {
+        // Move the buffer out temporarily, because `parse` borrows `self` mutably.
         let mut left = std::mem::take(&mut self.left);
         let used = self.parse(left.bytes(), now, batch);
         left.consume(used);
         self.left = left;
     }
 
-    /// Hands on the frames at the front of `bytes`; how many bytes they were.
+    /// Passes the complete frames at the start of `bytes` to the service, and returns the number of bytes
+    /// consumed.
+    ///
+    /// Parsing stops at an incomplete frame, at a deferred frame, when backpressure applies, or when the
+    /// connection is due to close.
     fn parse(&mut self, bytes: &[u8], now: Now, batch: &mut V::Batch) -> usize {
         let mut used = 0;
         self.later = false;
         if let Stage::First = self.stage {
             match self.first_bytes(bytes) {
-                First::Word => return bytes.len(), // whatever else came is not looked at
+                First::Word => return bytes.len(), // Discard anything that follows the word.
                 First::Partial => return 0,
                 First::Length => self.stage = Stage::Connect,
             }
@@ -274,6 +366,8 @@ where
                 }
                 Front::Partial(whole) => {
                     self.whole = whole;
+                    // Once the length prefix is known, an unacceptable frame can be rejected without
+                    // buffering its body.
                     if rest.len() >= 4 {
                         self.ending = self.refusal(whole - 4);
                     }
@@ -281,6 +375,7 @@ where
                 }
                 Front::Frame(body, n) => {
                     self.ending = self.refusal(n - 4).or_else(|| self.hand_on(body, now, batch));
+                    // A deferred frame does not count as consumed, so it stays buffered and is offered again.
                     if self.later {
                         self.whole = n;
                         break;
@@ -292,7 +387,7 @@ where
         used
     }
 
-    /// One frame goes to the service. The reason to close, if it finds one.
+    /// Passes one frame to the service. Returns a reason if the service wants the connection closed.
     fn hand_on(&mut self, body: &[u8], now: Now, batch: &mut V::Batch) -> Option<CloseReason> {
         let client = self.place.client();
         let verdict = if let Stage::Connect = self.stage {
@@ -311,7 +406,8 @@ where
         }
     }
 
-    /// Why a frame of `length` bytes is not taken, judged before its body arrives.
+    /// Returns the reason to reject a frame whose body has `length` bytes, if there is one. The check needs
+    /// only the length, so it can run before the body arrives.
     fn refusal(&self, length: usize) -> Option<CloseReason> {
         if matches!(self.stage, Stage::Connect) && !self.service.is_serving() {
             return Some(CloseReason::NotServing);
@@ -323,7 +419,8 @@ where
         self.service.refuses(self.place.client(), length)
     }
 
-    /// Looks for a four-letter word at the start of the stream.
+    /// Checks whether the stream starts with a four-letter word. If it does and the word's argument is
+    /// complete, starts computing the answer on a blocking thread.
     fn first_bytes(&mut self, bytes: &[u8]) -> First {
         let Some((word, rest)) = bytes.split_first_chunk::<4>() else {
             return First::Partial;
@@ -342,9 +439,11 @@ where
         First::Word
     }
 
-    /// Waits for the answer to a four-letter word, if one was asked.
+    /// Waits for the answer to a four-letter word, then queues it and schedules the close. Returns `Ready`
+    /// immediately if no word is being answered.
     fn poll_word(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if let Stage::Word(answer) = &mut self.stage {
+            // If the blocking task panicked or was cancelled, the connection closes with an empty answer.
             let answer = ready!(Pin::new(answer).poll(cx)).unwrap_or_default();
             self.unsent = answer.bytes;
             self.stage = Stage::Answered(answer.until_sent);
@@ -353,34 +452,44 @@ where
         Poll::Ready(())
     }
 
-    /// Tells others whether it has to be woken whenever something changes.
+    /// Sets whether the task is paused by backpressure or a pending close. While it is, other threads must
+    /// wake it even after a successful direct write.
     fn say_waiting(&self, waiting: bool) {
         if let Some(writer) = &self.writer {
             writer.set_waiting(waiting);
         }
     }
 
-    /// Takes over what is outgoing and writes it; nobody else sends meanwhile.
+    /// Takes the queued output from the service and writes as much of it as the socket accepts.
     fn send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<io::Result<()>> {
         let Some(writer) = self.writer.clone() else {
             self.collect(scratch);
             return self.flush(cx, scratch);
         };
+        // Holding the lock from taking the output until writing it keeps direct writes from overtaking these
+        // bytes. The remainder of a partial direct write is older than anything in the queue, so it goes
+        // first.
         let mut state = writer.lock_state();
         self.unsent.append(&mut state.rest);
         self.collect(scratch);
         let sent = self.flush(cx, scratch);
+        // While this task has unwritten bytes, other threads must leave all writing to it.
         state.busy = sent.is_pending();
         sent
     }
 
-    /// Takes over what is outgoing.
+    /// Moves the output that the service has queued into `write_buffer`, and updates the flags that come with
+    /// it.
     fn collect(&mut self, scratch: &mut Scratch) {
         if self.more {
             if self.sent < self.unsent.len() {
-                return; // it reads more slowly than the answer is long: the rest costs nothing where it is
+                // The previous chunk is not fully written. Leave the rest of the reply with the service,
+                // where it is shared and needs no buffer for this connection.
+                return;
             }
-            self.place.touch(self.service.now().mono); // it has read a portion
+            // The client has read a chunk. That counts as activity, because its pings wait until the reply is
+            // complete.
+            self.place.touch(self.service.now().mono);
         }
         let mut taken = Vec::new();
         let outgoing = self.service.take_outgoing(self.place.client(), &mut taken);
@@ -388,10 +497,13 @@ where
         if outgoing.close_after && self.ending.is_none() {
             self.ending = Some(CloseReason::Answered);
         }
+        // The common case: adopt the service's buffer instead of copying it.
         if self.unsent.is_empty() && !taken.is_empty() {
             self.unsent = taken;
             return;
         }
+        // Drop the written prefix only when it is more than half of the buffer, to amortize the cost of
+        // moving the rest.
         if self.sent > self.unsent.len() / 2 {
             self.unsent.drain(..self.sent);
             self.sent = 0;
@@ -400,7 +512,8 @@ where
         scratch.give_back(taken);
     }
 
-    /// Writes what is unsent, and lets go of its memory when all is sent.
+    /// Writes `write_buffer` to the stream. Once all of it is written, the buffer is returned to the worker
+    /// thread.
     fn flush(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<io::Result<()>> {
         while let Some(rest) = self.unsent.get(self.sent..).filter(|rest| !rest.is_empty()) {
             match ready!(Pin::new(&mut self.stream).poll_write(cx, rest)) {
@@ -411,11 +524,13 @@ where
         }
         self.sent = 0;
         scratch.give_back(std::mem::take(&mut self.unsent));
-        // TLS may hold records that the socket did not take yet; plain TCP holds nothing.
+        // A TLS stream may still buffer records that the socket has not accepted. For plain TCP, flushing
+        // does nothing.
         Pin::new(&mut self.stream).poll_flush(cx)
     }
 
-    /// The end: everybody is told, and the stream is shut down.
+    /// Logs and counts the close, removes the connection from the registry, notifies the service and frees
+    /// the buffers.
     fn finish(&mut self, why: &CloseReason) {
         self.over = true;
         let peer = self.place.peer();
@@ -437,8 +552,11 @@ where
         self.left = Leftover::default();
     }
 
-    /// Says goodbye, without waiting: what is unread is taken, so that the peer sees our
-    /// last bytes and a proper end, not a reset.
+    /// Shuts down the write side and discards pending input, without waiting for either.
+    ///
+    /// Closing a socket that has unread input makes the kernel send a TCP reset, which can cause the client
+    /// to lose the last reply. Draining the input first lets the client see that reply and a normal end of
+    /// stream.
     fn goodbye(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) {
         let _ = Pin::new(&mut self.stream).poll_shutdown(cx);
         for _ in 0..READS_PER_POLL {
@@ -460,6 +578,7 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let me = self.get_mut();
+        // Register before examining any state, so that a wakeup during this poll causes another poll.
         me.place.waker().register(cx.waker());
         SCRATCH.with_borrow_mut(|scratch| {
             let why = ready!(me.drive(cx, scratch));
@@ -474,6 +593,7 @@ where
 
 impl<S, V: Service> Drop for Connection<S, V> {
     fn drop(&mut self) {
+        // The task was dropped before it completed, for example because its runtime is shutting down.
         if !self.over {
             self.place.leave();
             self.service.closed(self.place.client(), &CloseReason::Shutdown);

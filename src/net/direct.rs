@@ -1,15 +1,18 @@
-//! The short way out: an answer is written to the socket by the thread that has it, without a
-//! detour through the connection's task.
+//! Direct writes: the thread that produces a reply writes it to the socket itself, without waking the
+//! connection's task.
 //!
-//! A synchronous client waits for one answer at a time. To wake the task that would write it
-//! costs a system call, a switch of threads and the time of both; the write itself is one call.
+//! A synchronous client waits for one reply at a time, so its throughput depends on latency. Waking the
+//! connection's task costs a system call and a thread switch in addition to the write, while a direct write
+//! costs only the write. Direct writes are available only on plaintext connections.
 //!
 //! # Invariants
 //!
-//! * Bytes leave in the order in which they were queued: whoever takes them from the queue holds
-//!   the state until the socket has them, and while some are unsent only the task goes on.
-//! * What the socket did not take is handed to the task, which is woken.
-//! * A task that is held back says so before it looks for the last time; it is woken by every send.
+//! * Bytes are written in the order in which they were queued. A thread holds the [`WriteState`] lock from
+//!   taking bytes out of the queue until it has written them. While any taken bytes remain unwritten, only
+//!   the connection's task may write.
+//! * Bytes that the socket does not accept in a direct write are passed to the task, and the task is woken.
+//! * A task that is paused by backpressure sets the `waiting` flag before its final check. Every direct write
+//!   wakes the task while that flag is set.
 
 use std::io;
 use std::pin::Pin;
@@ -25,32 +28,35 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::service::Service;
 
-/// A way to send without the task.
+/// A [`DirectWriter`] with its service type erased, so that the waker can store it.
 pub(super) trait Direct: Send + Sync {
-    /// Sends what is outgoing; false if the task has to be woken.
+    /// Tries to write the connection's queued output on the calling thread. Returns false if the caller must
+    /// wake the connection's task.
     fn send(&self) -> bool;
 }
 
-/// What task and sender tell each other about the outgoing bytes.
+/// The state that coordinates writes between the connection's task and other threads.
 #[derive(Default)]
 pub(super) struct WriteState {
-    /// The task has bytes that the socket did not take.
+    /// Some bytes are waiting for the socket to become writable, so only the connection's task may write.
     pub busy: bool,
-    /// Taken from the queue and not sent: ahead of everything that is queued.
+    /// The bytes that a direct write took from the queue but could not write. They must be sent before
+    /// anything that is still queued.
     pub rest: Vec<u8>,
 }
 
-/// The outgoing side of a connection without TLS.
+/// Writes the output of a plaintext connection from any thread.
 pub(super) struct DirectWriter<V: Service> {
     socket: Arc<OwnedWriteHalf>,
     service: Arc<V>,
     client: Arc<V::Client>,
     state: Mutex<WriteState>,
+    /// Whether the task is paused and must be woken even after a successful direct write.
     waiting: AtomicBool,
 }
 
 impl<V: Service> DirectWriter<V> {
-    /// The writer of a connection whose stream is `stream`.
+    /// Creates a writer that shares the write half of `stream`.
     pub fn new(stream: &PlainStream, service: &Arc<V>, client: &Arc<V::Client>) -> DirectWriter<V> {
         DirectWriter {
             socket: Arc::clone(&stream.write),
@@ -61,12 +67,13 @@ impl<V: Service> DirectWriter<V> {
         }
     }
 
-    /// The task's turn: nobody else sends until the guard is gone.
+    /// Locks the write state for the connection's task. No direct write happens until the guard is dropped.
     pub fn lock_state(&self) -> MutexGuard<'_, WriteState> {
         self.state.lock()
     }
 
-    /// The task waits for something else than bytes of its peer, or does no more.
+    /// Sets whether the task is paused by backpressure or a pending close, in which case new input will not
+    /// wake it.
     pub fn set_waiting(&self, waiting: bool) {
         self.waiting.store(waiting, Ordering::SeqCst);
     }
@@ -74,11 +81,14 @@ impl<V: Service> DirectWriter<V> {
 
 impl<V: Service> Direct for DirectWriter<V> {
     fn send(&self) -> bool {
+        // Never wait for the lock. If another thread is writing, or earlier bytes are unwritten, leave the
+        // output to the task.
         let Some(mut state) = self.state.try_lock().filter(|state| !state.busy) else { return false };
         let mut taken = Vec::new();
         let outgoing = self.service.take_outgoing(&self.client, &mut taken);
         if !taken.is_empty() {
-            // An error is met again, and reported, by the task.
+            // Treat an error as zero bytes written. The task retries the write, gets the error again and
+            // reports it.
             let sent = self.socket.try_write(&taken).unwrap_or(0);
             if sent < taken.len() {
                 taken.drain(..sent);
@@ -87,11 +97,13 @@ impl<V: Service> Direct for DirectWriter<V> {
             }
         }
         drop(state);
+        // Everything taken was written, but the task is still needed to close the connection, to handle
+        // withheld output or further chunks, or to resume reading after a pause.
         !outgoing.close_after && !outgoing.held && !outgoing.more && !self.waiting.load(Ordering::SeqCst)
     }
 }
 
-/// A TCP stream whose outgoing side is shared with its [`DirectWriter`].
+/// A TCP stream whose write half is shared with a [`DirectWriter`].
 pub(super) struct PlainStream {
     read: OwnedReadHalf,
     write: Arc<OwnedWriteHalf>,
@@ -116,10 +128,13 @@ impl AsyncRead for PlainStream {
 
 impl AsyncWrite for PlainStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        // `OwnedWriteHalf::poll_write` needs exclusive access, so use the readiness API, which works on a
+        // shared reference.
         let socket: &TcpStream = (*self.write).as_ref();
         loop {
             ready!(socket.poll_write_ready(cx))?;
             match socket.try_write(buf) {
+                // The readiness was stale and `try_write` has cleared it. Poll again to register the waker.
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => {}
                 done => return Poll::Ready(done),
             }

@@ -1,23 +1,25 @@
-//! Frames in a stream of bytes: four bytes of length, then the body.
+//! Splits a byte stream into frames. A frame is a four-byte big-endian length followed by a body of that
+//! length.
 //!
 //! # Invariants
 //!
-//! * A length is judged before a byte is kept for its body.
-//! * What is kept grows with the bytes that arrive, never with the announced length,
-//!   and never beyond the frame under way plus one read.
+//! * A frame's length is validated before any of its body is buffered.
+//! * The buffer grows with the bytes that actually arrive, not with the announced length. It never holds more
+//!   than the current frame plus one read.
 
-/// What the front of a stream is.
+/// The result of [`peek_frame`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Front<'a> {
-    /// A whole frame: its body, and the bytes that it takes with its length.
+    /// A complete frame: its body, and its total size including the length prefix.
     Frame(&'a [u8], usize),
-    /// More bytes are needed: so many for the frame in all, 4 while its length is unknown.
+    /// An incomplete frame, with its total size including the length prefix. The size is 4 while the prefix
+    /// itself is incomplete.
     Partial(usize),
     /// The length is negative or above the limit.
     BadLength(i32),
 }
 
-/// Looks at the front of `bytes`; bodies may have up to `limit` bytes.
+/// Examines the frame at the start of `bytes`. `limit` is the maximum length of a body in bytes.
 #[inline]
 pub fn front(bytes: &[u8], limit: usize) -> Front<'_> {
     let Some((head, rest)) = bytes.split_first_chunk::<4>() else {
@@ -33,26 +35,27 @@ pub fn front(bytes: &[u8], limit: usize) -> Front<'_> {
     }
 }
 
-/// Bytes that were read and could not be used yet: a frame that is not complete,
-/// or frames that have to wait. Without such bytes it owns no memory.
+/// Bytes that have been read but not processed yet: an incomplete frame, or complete frames that must wait.
+/// An empty `Leftover` holds no allocation.
 #[derive(Default, Debug)]
 pub struct Leftover {
     bytes: Vec<u8>,
+    /// Number of bytes at the start of `bytes` that have been consumed.
     used: usize,
 }
 
 impl Leftover {
-    /// What waits.
+    /// Returns the unprocessed bytes.
     pub fn bytes(&self) -> &[u8] {
         self.bytes.get(self.used..).unwrap_or_default()
     }
 
-    /// Does nothing wait?
+    /// Returns whether there are no unprocessed bytes.
     pub fn is_empty(&self) -> bool {
         self.used == self.bytes.len()
     }
 
-    /// The first `n` bytes are done with.
+    /// Marks the first `n` unprocessed bytes as consumed, and frees the buffer if none remain.
     pub fn consume(&mut self, n: usize) {
         self.used = self.bytes.len().min(self.used + n);
         if self.is_empty() {
@@ -60,8 +63,8 @@ impl Leftover {
         }
     }
 
-    /// Adds bytes that just arrived. `whole` is the size of the frame under way, a
-    /// bound for growing by doubling.
+    /// Appends newly read bytes. `whole` is the total size of the current frame: the capacity doubles as
+    /// bytes arrive, but doubling never takes it beyond that size.
     pub fn extend(&mut self, arrived: &[u8], whole: usize) {
         if arrived.is_empty() {
             return;
@@ -78,7 +81,7 @@ impl Leftover {
         self.bytes.extend_from_slice(arrived);
     }
 
-    /// Memory held, bytes.
+    /// Returns the allocated capacity in bytes.
     pub fn capacity(&self) -> usize {
         self.bytes.capacity()
     }

@@ -1,10 +1,11 @@
-//! The client listener: bind, accept, admit, spawn.
+//! The client listener: binds a port, accepts connections and spawns a task for each one.
 //!
-//! # Invariants
+//! Binding is separate from accepting, so that the server can detect a port conflict before it does anything
+//! else at startup.
 //!
-//! * A port in use is found out before anything else of the server is touched.
-//! * A connection beyond the limits is reset at once, as ZooKeeper does, and costs no task.
-//! * When the process is out of descriptors or memory, accepting pauses; it never spins.
+//! A connection that exceeds `maxClientCnxns` or `maxCnxns` is reset immediately, as in ZooKeeper, and no
+//! task is spawned for it. If the process runs out of file descriptors or memory, the accept loop pauses
+//! instead of spinning.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -25,27 +26,31 @@ use crate::config::settings::IpStack;
 use crate::limits::{ACCEPT_PAUSE_MS, DEFAULT_LISTEN_BACKLOG, OWN_PAUSE_MS, REFUSALS_LOGGED_PER_SECOND};
 use crate::types::Instant;
 
-/// Where to listen.
+/// The address and socket options of a listening port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListenAddress {
-    /// Host or address; `None` is every address of the machine.
+    /// Host name or IP address. `None` means all addresses of this machine.
     pub host: Option<String>,
-    /// Port; 0 for any free one.
+    /// Port number. With 0, the kernel chooses a free port.
     pub port: u16,
-    /// `clientPortListenBacklog`.
+    /// Length of the accept queue (`clientPortListenBacklog`).
     pub backlog: Option<u32>,
     /// The IP versions to listen on.
     pub stack: IpStack,
 }
 
-/// Binds every local address of the host, and listens.
+/// Binds every address of the host that belongs to this machine, and starts listening.
 pub fn bind(at: &ListenAddress) -> io::Result<Listening> {
     let backlog = at.backlog.map_or(DEFAULT_LISTEN_BACKLOG, |n| i32::try_from(n).unwrap_or(i32::MAX));
     reserve(at)?.listen(backlog)
 }
 
-/// Why no process could bind this address now; a privilege that this one lacks is no reason. It is bound without
-/// listening, which does not disturb a server that starts at the same time.
+/// Returns the error that would prevent any process from binding this address now, or `None` if there is
+/// none.
+///
+/// A permission error is ignored, because the server may have privileges that the calling process lacks. The
+/// check binds the address without listening, so it does not disturb a server that is starting at the same
+/// time.
 pub fn unavailable(at: &ListenAddress) -> Option<io::Error> {
     reserve(at).err().filter(|e| e.kind() != io::ErrorKind::PermissionDenied)
 }
@@ -54,56 +59,64 @@ fn reserve(at: &ListenAddress) -> io::Result<Sockets> {
     Sockets::bind(at.host.as_deref(), at.port, at.stack)
 }
 
-/// Everything that the connections of one listener share.
+/// The state and settings shared by all connections of one listener.
 pub struct Front<V: Service> {
-    /// The server behind.
+    /// The server that handles the requests.
     pub service: Arc<V>,
-    /// The connections.
+    /// The open connections.
     pub registry: Arc<Registry<V::Client>>,
-    /// Bounds of each.
+    /// Limits on request sizes.
     pub limits: Arc<ConnectionLimits>,
-    /// Is this the TLS listener (`secureClientPort`)?
+    /// Whether this is the TLS listener (`secureClientPort`).
     pub secure: bool,
-    /// What its connections speak.
+    /// Whether the port accepts plaintext, TLS or both.
     pub wire: Wire,
-    /// `clientTcpKeepAlive`.
+    /// Whether to enable TCP keepalive (`clientTcpKeepAlive`).
     pub keep_alive: bool,
 }
 
-/// Accepts until the task is aborted.
+/// Accepts client connections until the task is aborted.
 pub async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<Front<V>>) {
     let mut refusals = RateLimit::default();
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
                 admit(stream, address, &front, &mut refusals);
-                tokio::task::yield_now().await; // those who are connected come first, however many knock
+                // Yield after each accept, so that a burst of new connections cannot starve the established
+                // ones.
+                tokio::task::yield_now().await;
             }
-            Err(e) if is_about_one_connection(&e) => debug!("a client left before it was accepted: {e}"),
+            Err(e) if is_about_one_connection(&e) => debug!("a client disconnected before its connection was accepted: {e}"),
             Err(e) => {
                 if refusals.passes(front.service.now().mono) {
                     warn!(
-                        "cannot accept client connections for now: {e}; raise the limit of open files if it is that"
+                        "cannot accept client connections at the moment: {e}; if the process has run \
+                         out of file descriptors, raise its limit on open files"
                     );
                 }
+                // The cause is usually a lack of file descriptors or memory, so an immediate retry would fail
+                // too.
                 tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
             }
         }
     }
 }
 
+/// Returns whether an `accept` error affects only one connection, so that the next `accept` can follow
+/// immediately.
 fn is_about_one_connection(e: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     matches!(e.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)
 }
 
+/// Registers an accepted connection and spawns its task, or resets it if a connection limit is reached.
 fn admit<V: Service>(stream: TcpStream, address: SocketAddr, front: &Arc<Front<V>>, log: &mut RateLimit) {
     let peer = Peer { ip: canonical(address.ip()), port: address.port(), secure: front.secure };
     let now = front.service.now().mono;
     let open = |id, waker: &_| front.service.open(id, peer, waker);
     match front.registry.admit(peer, now, open) {
         Ok(place) => {
-            // without these the connection works too
+            // Errors are ignored because the connection also works without these options.
             let _ = stream.set_nodelay(true);
             if front.keep_alive {
                 let _ = sockopt::set_socket_keepalive(&stream, true);
@@ -124,16 +137,18 @@ fn admit<V: Service>(stream: TcpStream, address: SocketAddr, front: &Arc<Front<V
             if log.passes(now) {
                 warn!(%peer, suppressed = log.take_suppressed(), "connection refused: {full}");
             }
-            let _ = sockopt::set_socket_linger(&stream, Some(Duration::ZERO)); // dropped: reset
+            // With a linger time of zero, dropping the stream sends a TCP reset.
+            let _ = sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
         }
     }
 }
 
+/// Converts an IPv4-mapped IPv6 address, as reported by a dual-stack socket, to plain IPv4.
 fn canonical(ip: IpAddr) -> IpAddr {
     ip.to_canonical()
 }
 
-/// Lets a few lines a second through and counts the rest.
+/// Allows a few log lines per second and counts the ones that it suppresses.
 #[derive(Debug, Default)]
 struct RateLimit {
     second: u64,
@@ -142,6 +157,7 @@ struct RateLimit {
 }
 
 impl RateLimit {
+    /// Counts one log line and returns whether it may be written.
     fn passes(&mut self, now: Instant) -> bool {
         let second = now.millis() / 1000;
         if second != self.second {
@@ -158,17 +174,20 @@ impl RateLimit {
     }
 }
 
-/// Closes idle connections of `front` until the task is aborted. One timer serves all.
+/// Closes the idle connections of a listener until the task is aborted. A single timer serves all
+/// connections.
 pub async fn sweep_loop<V: Service>(front: Arc<Front<V>>) {
     let mut pardon = false;
     loop {
         let now = front.service.now().mono;
         let next = Instant::from_millis(front.registry.sweep(&*front.service, now, pardon));
         tokio::time::sleep(next.since(now)).await;
+        // A timer that fires very late means that this process was paused. The clients may have been sending
+        // all along, so the next sweep restarts their idle timeouts instead of closing them.
         let late = front.service.now().mono.since(next);
         pardon = late > Duration::from_millis(OWN_PAUSE_MS);
         if pardon {
-            warn!(late_ms = late.as_millis() as u64, "this process was paused; idle limits start anew");
+            warn!(late_ms = late.as_millis() as u64, "this process was paused; restarting the idle timeouts of client connections");
         }
     }
 }

@@ -1,25 +1,25 @@
-//! Client listener and connections; connections between members.
+//! Network I/O: client connections, connections between ensemble members, and the HTTP server.
 //!
-//! | module | |
+//! This module accepts connections, splits their bytes into frames, enforces size and time limits, and
+//! forwards the frames. It makes no decisions about the requests themselves. An error or an exceeded limit on
+//! one client connection closes only that connection.
+//!
+//! | module | purpose |
 //! |---|---|
-//! | [`listener`] | bind, accept, admit, spawn, close the idle |
-//! | [`connection`] | the poll loop of one connection |
-//! | [`secure`] | TLS handshakes, and ports that take both |
-//! | [`service`] | what a connection needs from the server behind it |
-//! | [`registry`] | the connections of a listener, their limits |
-//! | [`waker`] | waking and killing a connection from any thread |
-//! | [`frame`] | frames in a stream of bytes |
-//! | [`throttle`] | the connection throttle |
-//! | [`budget`] | the budget of large requests |
-//! | [`peering`] | TLS, SASL, listening and dialling between members |
-//! | [`election`] | election connections |
-//! | [`quorum`] | quorum connections |
-//! | [`http`] | the HTTP face of admin server and metrics |
-//!
-//! # Invariants
-//!
-//! * This module decides nothing about requests: it frames, bounds and forwards.
-//! * What a client does harms its own connection only.
+//! | [`listener`] | binds the client ports, accepts connections and closes idle ones |
+//! | [`connection`] | the poll loop of one client connection |
+//! | [`secure`] | TLS handshakes, and ports that accept both TLS and plaintext |
+//! | [`service`] | the interface between a client connection and the server |
+//! | [`registry`] | tracks the connections of a listener and enforces connection limits |
+//! | [`waker`] | wakes or kills a connection from any thread |
+//! | [`frame`] | splits a byte stream into length-prefixed frames |
+//! | [`throttle`] | limits the rate of connect requests |
+//! | [`budget`] | limits the memory used by large requests |
+//! | [`sockets`] | listening sockets for a host with several addresses |
+//! | [`peering`] | TLS, SASL, listening and connecting for the election and quorum ports |
+//! | [`election`] | connections that carry leader election messages |
+//! | [`quorum`] | connections between a leader and its learners |
+//! | [`http`] | the HTTP server for the admin server and the metrics endpoint |
 
 pub mod budget;
 pub mod connection;

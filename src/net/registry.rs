@@ -1,13 +1,17 @@
-//! The connections of one listener: admission, look-up, idle limits.
+//! Tracks the connections of one listener, and enforces the connection limits and idle timeouts.
+//!
+//! Idle detection costs only one atomic store per read. A connection records the time of its last activity,
+//! and [`Registry::sweep`] examines it only when its deadline is due. If it has been active in the meantime,
+//! it gets a new deadline.
+//!
+//! If the server process itself was paused, the timeouts restart and no connection is closed. If thousands of
+//! connections time out together, they are closed a few at a time, so that the requests of other clients are
+//! not delayed.
 //!
 //! # Invariants
 //!
-//! * A place is taken before a connection exists and given back when it leaves or is
-//!   dropped, whichever comes first: counts never drift.
-//! * Idle limits cost nothing per request but one store: a connection is looked at
-//!   when its deadline comes up, and moved on if it was active since.
-//! * A pause of the server itself closes nobody: after one, deadlines start anew.
-//! * Thousands that fell silent together are closed a few at a time: nobody else waits for their ends.
+//! * A connection is counted from [`Registry::admit`] until its [`Registration`] is released or dropped,
+//!   whichever comes first. It is subtracted exactly once.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -22,39 +26,39 @@ use super::waker::{Kill, TaskWaker};
 use crate::limits::{CLOSED_APART_MS, CLOSED_AT_ONCE, KILLED_BY_CALLER};
 use crate::types::{ConnId, Instant};
 
-/// Ids of connections; one sequence for all listeners.
+/// The next connection id. All listeners share this sequence.
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
-/// One connection as others see it.
+/// The registry's record of one connection, through which other tasks can inspect, wake or kill it.
 pub struct Entry<C> {
     pub id: ConnId,
-    /// The far end.
+    /// The client's address.
     pub peer: Peer,
-    /// What the service keeps for it.
+    /// The service's state for this connection.
     pub client: Arc<C>,
     waker: Arc<TaskWaker>,
-    /// Monotonic ms of the last traffic.
+    /// Time of the last activity, in milliseconds on the monotonic clock.
     active_ms: AtomicU64,
 }
 
 impl<C> Entry<C> {
-    /// The handle to wake or kill it.
+    /// Returns the handle that wakes or kills the connection.
     pub fn waker(&self) -> &Arc<TaskWaker> {
         &self.waker
     }
 
-    /// When it last received something.
+    /// Returns the time of the connection's last activity.
     pub fn active(&self) -> Instant {
         Instant::from_millis(self.active_ms.load(Ordering::Relaxed))
     }
 }
 
-/// Why a connection is not admitted.
+/// The connection limit that caused a connection to be refused, with its configured value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Full {
-    /// `maxClientCnxns` connections of this address exist.
+    /// The client's IP address already has `maxClientCnxns` connections.
     PerAddress(u32),
-    /// `maxCnxns` connections exist.
+    /// The listener already has `maxCnxns` connections.
     Total(u32),
 }
 
@@ -72,20 +76,22 @@ impl std::fmt::Display for Full {
 struct Inner<C> {
     entries: HashMap<ConnId, Arc<Entry<C>>>,
     per_address: HashMap<IpAddr, u32>,
-    /// Ids by the end of their idle interval, ms. Ids of gone connections are skipped.
+    /// Connection ids, grouped by the time (monotonic milliseconds) at which they are next checked for
+    /// idleness. The id of a closed connection stays here until it is due, and is then skipped.
     deadlines: BTreeMap<u64, Vec<ConnId>>,
     max_per_address: Option<u32>,
     max_total: Option<u32>,
 }
 
-/// How many of those whose time is over are closed at once, when the first of them is `late_ms` late: a crowd that comes
-/// faster is closed faster.
+/// Returns how many timed-out connections to close in one batch, given that the oldest deadline passed
+/// `late_ms` ago. The batch grows by one for each second of delay, so that closing catches up if connections
+/// time out faster than they are closed.
 pub fn portion(late_ms: u64) -> usize {
     CLOSED_AT_ONCE + usize::try_from(late_ms / 1000).unwrap_or(usize::MAX - CLOSED_AT_ONCE)
 }
 
 impl<C> Inner<C> {
-    /// Takes one whose idle interval has ended.
+    /// Removes and returns the id of one connection whose idle check is due.
     fn next_due(&mut self, now_ms: u64) -> Option<ConnId> {
         loop {
             let mut first = self.deadlines.first_entry().filter(|first| *first.key() <= now_ms)?;
@@ -97,16 +103,17 @@ impl<C> Inner<C> {
     }
 }
 
-/// The connections of one listener.
+/// The open connections of one listener. `C` is the service's per-connection state.
 pub struct Registry<C> {
     inner: Mutex<Inner<C>>,
-    /// Idle limit without a session; deadlines are rounded up to a multiple of it.
+    /// Idle timeout for connections without a session, in milliseconds. All deadlines are rounded up to a
+    /// multiple of it.
     sessionless_ms: u64,
 }
 
 impl<C: Send + Sync + 'static> Registry<C> {
-    /// An empty registry with its limits: `maxClientCnxns`, `maxCnxns`,
-    /// `nio.sessionlessCnxnTimeout` (ms).
+    /// Creates an empty registry. The arguments are `maxClientCnxns`, `maxCnxns` and
+    /// `nio.sessionlessCnxnTimeout` (in milliseconds).
     pub fn new(
         max_per_address: Option<u32>,
         max_total: Option<u32>,
@@ -123,13 +130,16 @@ impl<C: Send + Sync + 'static> Registry<C> {
         Arc::new(Registry { inner: Mutex::new(inner), sessionless_ms })
     }
 
-    /// Sets other limits. Connections that are there stay, however many they are.
+    /// Changes the connection limits. Existing connections stay open even if they exceed the new limits.
     pub fn limit(&self, max_per_address: Option<u32>, max_total: Option<u32>) {
         let mut inner = self.inner.lock();
         (inner.max_per_address, inner.max_total) = (max_per_address, max_total);
     }
 
-    /// Takes a place for a connection from `peer`; `open` makes what the service keeps for it.
+    /// Registers a connection from `peer`, unless a connection limit is reached.
+    ///
+    /// `open` creates the service's state for the connection. It runs with the registry locked, so it must
+    /// not call back into the registry.
     pub fn admit(
         self: &Arc<Self>,
         peer: Peer,
@@ -162,22 +172,25 @@ impl<C: Send + Sync + 'static> Registry<C> {
         Ok(Admission { entry, registry: Arc::clone(self), left: AtomicBool::new(false) })
     }
 
-    /// How many there are.
+    /// Returns the number of open connections.
     pub fn len(&self) -> usize {
         self.inner.lock().entries.len()
     }
 
-    /// Are there none?
+    /// Returns whether there are no open connections.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// All of them, in no order.
+    /// Returns all open connections, in arbitrary order.
     pub fn all(&self) -> Vec<Arc<Entry<C>>> {
         self.inner.lock().entries.values().cloned().collect()
     }
 
-    /// Ends all of them. A crowd is woken by a thread of its own, because the caller may be the core.
+    /// Kills all connections that are open at the time of the call.
+    ///
+    /// If there are more than [`KILLED_BY_CALLER`], a separate thread does the work, because the caller may
+    /// be the core loop and must not be delayed.
     pub fn kill_all(&self, why: Kill) {
         let wakers: Arc<[_]> = self.inner.lock().entries.values().map(|entry| entry.waker.clone()).collect();
         let is_crowd = wakers.len() > KILLED_BY_CALLER;
@@ -187,19 +200,23 @@ impl<C: Send + Sync + 'static> Registry<C> {
         }
     }
 
-    /// The end of the idle interval that `ms` lies in, as ZooKeeper rounds it.
+    /// Rounds `ms` up to the next multiple of the sessionless timeout, as ZooKeeper does for idle deadlines.
     fn bucket(&self, ms: u64) -> u64 {
         (ms / self.sessionless_ms + 1) * self.sessionless_ms
     }
 
-    /// When an entry is closed if it stays silent, monotonic ms.
+    /// Returns the time at which a connection is closed unless it shows activity, in milliseconds on the
+    /// monotonic clock.
     pub fn deadline_ms<V: Service<Client = C>>(&self, service: &V, entry: &Entry<C>) -> u64 {
         let limit = service.session_timeout(&entry.client).map_or(self.sessionless_ms, millis);
         self.bucket(entry.active_ms.load(Ordering::Relaxed).saturating_add(limit))
     }
 
-    /// Closes whoever was silent too long, a portion of them at once. Returns when to look again, monotonic ms.
-    /// With `pardon` everybody starts anew instead.
+    /// Kills one batch of connections that have been idle for too long. Returns the time for the next call,
+    /// in milliseconds on the monotonic clock.
+    ///
+    /// If `pardon` is set, the connections that are due have their timeouts restarted instead. The caller
+    /// sets it after the server process was paused.
     pub fn sweep<V: Service<Client = C>>(&self, service: &V, now: Instant, pardon: bool) -> u64 {
         let now_ms = now.millis();
         let mut inner = self.inner.lock();
@@ -210,13 +227,16 @@ impl<C: Send + Sync + 'static> Registry<C> {
             && let Some(id) = inner.next_due(now_ms)
         {
             let Some(entry) = inner.entries.get(&id).cloned() else { continue };
+            // A connection with requests in progress is waiting for the server, so it is not idle.
             if pardon || service.is_busy(&entry.client) {
                 entry.active_ms.fetch_max(now_ms, Ordering::Relaxed);
             }
             let deadline = self.deadline_ms(service, &entry);
             if deadline <= now_ms {
                 kill.push(entry);
-                stay.push((self.bucket(now_ms), id)); // until it is gone
+                // Killing only signals the task. Keep the connection scheduled until it has really left the
+                // registry.
+                stay.push((self.bucket(now_ms), id));
             } else {
                 stay.push((deadline, id));
             }
@@ -224,8 +244,11 @@ impl<C: Send + Sync + 'static> Registry<C> {
         for (deadline, id) in stay {
             inner.deadlines.entry(deadline).or_default().push(id);
         }
+        // Sweep at least once per interval, because a connection admitted in the meantime can have an earlier
+        // deadline than any that is known now.
         let next = inner.deadlines.keys().next().copied().unwrap_or(u64::MAX).min(self.bucket(now_ms));
         drop(inner);
+        // A full batch suggests that more connections are due, so the next sweep follows shortly.
         let more = kill.len() == portion;
         for entry in kill {
             entry.waker.kill(Kill::Idle);
@@ -249,7 +272,7 @@ fn millis(d: Duration) -> u64 {
     u64::try_from(d.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A connection's place in its registry.
+/// A connection's membership in its [`Registry`]. Dropping it removes the connection from the registry.
 pub struct Admission<C: Send + Sync + 'static> {
     entry: Arc<Entry<C>>,
     registry: Arc<Registry<C>>,
@@ -257,32 +280,32 @@ pub struct Admission<C: Send + Sync + 'static> {
 }
 
 impl<C: Send + Sync + 'static> Admission<C> {
-    /// What the service keeps for the connection.
+    /// Returns the service's state for this connection.
     pub fn client(&self) -> &Arc<C> {
         &self.entry.client
     }
 
-    /// The far end.
+    /// Returns the client's address.
     pub fn peer(&self) -> Peer {
         self.entry.peer
     }
 
-    /// The connection's id.
     pub fn id(&self) -> ConnId {
         self.entry.id
     }
 
-    /// The handle by which others reach its task.
+    /// Returns the handle through which other threads wake or kill the connection's task.
     pub fn waker(&self) -> &Arc<TaskWaker> {
         &self.entry.waker
     }
 
-    /// There was traffic.
+    /// Records activity at `now`, which restarts the idle timeout.
     pub fn touch(&self, now: Instant) {
         self.entry.active_ms.store(now.millis(), Ordering::Relaxed);
     }
 
-    /// Gives the place back.
+    /// Removes the connection from the registry, so that it no longer counts against the limits. Further
+    /// calls do nothing.
     pub fn leave(&self) {
         if !self.left.swap(true, Ordering::Relaxed) {
             self.registry.remove(&self.entry);

@@ -1,23 +1,23 @@
-//! Buffers of a worker thread, shared by all its connections.
+//! Per-thread I/O buffers, shared by all client connections that run on a worker thread.
 //!
-//! # Invariants
-//!
-//! * A connection uses them only while it is polled; an idle one owns none.
+//! A connection borrows the buffers only while it is being polled, so an idle connection needs no buffer of
+//! its own.
 
 use std::cell::RefCell;
 
 use crate::limits::{READ_BUFFER, SCRATCH_OUT_KEPT};
 
-/// Buffers that all connections of a worker thread share.
+/// The I/O buffers of one worker thread.
 pub(super) struct Scratch {
-    /// Where a read puts its bytes.
+    /// The destination of socket reads.
     pub input: Box<[u8]>,
-    /// Room for answers, lent to the connection that is looked at.
+    /// An empty buffer with spare capacity. It is lent to the service to collect the replies for the
+    /// connection being polled.
     pub output: Vec<u8>,
 }
 
 thread_local! {
-    /// Those of this thread.
+    /// The current thread's buffers.
     pub(super) static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch {
         input: vec![0; READ_BUFFER].into_boxed_slice(),
         output: Vec::with_capacity(READ_BUFFER),
@@ -25,7 +25,8 @@ thread_local! {
 }
 
 impl Scratch {
-    /// Keeps the larger of two buffers for the next connection, within reason.
+    /// Recycles `buffer` as the output buffer if it is larger than the current one but no larger than
+    /// `SCRATCH_OUT_KEPT`. Otherwise the buffer is freed.
     pub fn give_back(&mut self, mut buffer: Vec<u8>) {
         if buffer.capacity() > self.output.capacity() && buffer.capacity() <= SCRATCH_OUT_KEPT {
             buffer.clear();

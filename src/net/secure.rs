@@ -1,12 +1,14 @@
-//! From an admitted socket to a connection whose peer is known: TLS handshakes, and ports that take
-//! TLS and plain connections.
+//! Sets up client connections on ports that accept TLS, either exclusively or alongside plaintext.
+//!
+//! This module detects the protocol if necessary, performs the TLS handshake, and then runs the resulting
+//! [`Connection`].
 //!
 //! # Invariants
 //!
-//! * The service learns who the peer is before it sees a byte of it.
-//! * What a handshake ends with is told to the service once: secured, refused, or closed without
-//!   having spoken. The place in the registry is given back in every case.
-//! * A connection that is killed during its handshake ends at once.
+//! * The service receives the client's certificate identity before any of the client's frames.
+//! * The outcome of a handshake is reported to the service once. If the handshake fails or is abandoned, the
+//!   connection is removed from the registry and [`Service::closed`] is called.
+//! * A connection that is killed during its handshake ends immediately.
 
 use std::future::{Future, poll_fn};
 use std::net::IpAddr;
@@ -27,38 +29,40 @@ use crate::auth::sasl::Refusal;
 use crate::tls::unify::{Speaks, detect};
 use crate::tls::{ServerTls, X509Identity};
 
-/// What the connections of a port speak.
+/// Whether a client port accepts plaintext, TLS or both.
 #[derive(Clone, Debug)]
 pub enum Wire {
-    /// No TLS, and no TLS is configured elsewhere.
+    /// Plaintext only, on a server that has no TLS port.
     Plain,
-    /// No TLS on this port, while other ports have it: such connections are counted.
+    /// Plaintext only, on a server that has TLS on another port. These connections are counted in the
+    /// statistics.
     PlainBesideTls,
-    /// TLS alone; with `early_drop`, connections are closed before the handshake while the server does not
-    /// serve (`netty.server.earlyDropSecureConnectionHandshakes`).
+    /// TLS only.
     Tls {
-        /// The acceptor.
+        /// Performs the handshakes.
         tls: Arc<ServerTls>,
-        /// Close early?
+        /// Whether to close connections before the handshake while the server is not serving requests
+        /// (`netty.server.earlyDropSecureConnectionHandshakes`).
         early_drop: bool,
     },
-    /// Both, told apart by the first byte (`client.portUnification`).
+    /// Both TLS and plaintext, distinguished by the first byte that the client sends
+    /// (`client.portUnification`).
     Either(Arc<ServerTls>),
 }
 
-/// A stream that is ready for frames.
+/// A stream that is ready to carry frames.
 enum Opened {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>, Option<X509Identity>),
 }
 
-/// Why there is no stream.
+/// The reason why a connection ended before it could carry frames.
 enum Ended {
     Refused(Refusal),
     Closed(CloseReason),
 }
 
-/// Opens a connection and runs it to its end.
+/// Negotiates the protocol of an accepted connection, then serves the connection until it closes.
 pub(super) async fn greet<V: Service>(stream: TcpStream, front: Arc<Front<V>>, place: Admission<V::Client>) {
     let greeting = Greeting { front: &front, place: Some(place) };
     let Some(waker) = greeting.place.as_ref().map(|place| Arc::clone(place.waker())) else { return };
@@ -74,6 +78,7 @@ pub(super) async fn greet<V: Service>(stream: TcpStream, front: Arc<Front<V>>, p
     }
 }
 
+/// Determines whether the client uses TLS, and performs the handshake if it does.
 async fn open<V: Service>(
     stream: TcpStream,
     front: &Front<V>,
@@ -104,14 +109,16 @@ async fn open<V: Service>(
     }
 }
 
-/// A connection on its way to its first frame.
+/// A connection whose protocol is still being negotiated. If its task is dropped at this stage, `Drop`
+/// releases the registration and notifies the service.
 struct Greeting<'a, V: Service> {
     front: &'a Front<V>,
-    /// Gone once it is handed on or given back.
+    /// `None` once the registration has been passed to a [`Connection`] or released.
     place: Option<Admission<V::Client>>,
 }
 
 impl<V: Service> Greeting<'_, V> {
+    /// Serves the negotiated stream until the connection closes.
     async fn go_on(mut self, opened: Opened) {
         let Some(place) = self.place.take() else { return };
         let (service, limits) = (Arc::clone(&self.front.service), Arc::clone(&self.front.limits));
@@ -121,12 +128,14 @@ impl<V: Service> Greeting<'_, V> {
             }
             Opened::Tls(stream, identity) => {
                 service.secured(place.client(), identity.as_ref());
+                // The time spent in the handshake does not count towards the idle timeout.
                 place.touch(service.now().mono);
                 ConnectionTask::new(Connection::new(*stream, service, place, limits)).await;
             }
         }
     }
 
+    /// Reports a failed negotiation to the service and releases the registration.
     fn end(mut self, ended: &Ended) {
         let Some(place) = self.place.take() else { return };
         let service = &self.front.service;

@@ -1,13 +1,14 @@
-//! What a connection needs from the server behind it.
+//! The interface between a client connection and the server.
 //!
-//! The connection frames and forwards; whoever implements [`Service`] decides.
+//! The connection only splits the input into frames and moves bytes. The implementation of [`Service`]
+//! decides what to do with each request.
 //!
 //! # Invariants
 //!
-//! * For one connection the calls come in order and never at the same time, but
-//!   for [`Service::take_outgoing`]'s counterpart: anybody may add outgoing bytes at
-//!   any time and must call [`TaskWaker::wake`](super::TaskWaker::wake) afterwards.
-//! * [`Service::closed`] is the last call, and comes exactly once.
+//! * A connection delivers its frames in order and never concurrently.
+//! * Any thread may queue output for a connection at any time. It must then call [`TaskWaker::wake`] or
+//!   [`TaskWaker::send`].
+//! * [`Service::closed`] is the last call that a connection's task makes, and it is made exactly once.
 
 use std::fmt;
 use std::io;
@@ -23,13 +24,13 @@ use crate::auth::sasl::Refusal;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
 
-/// The far end of a connection. IPv4 addresses mapped into IPv6 are IPv4 here.
+/// The remote end of a client connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Peer {
-    /// Address.
+    /// The client's IP address. An IPv4-mapped IPv6 address is converted to IPv4.
     pub ip: IpAddr,
     pub port: u16,
-    /// Did it come through the TLS listener (`secureClientPort`)?
+    /// Whether the client connected to the TLS listener (`secureClientPort`).
     pub secure: bool,
 }
 
@@ -42,29 +43,29 @@ impl fmt::Display for Peer {
     }
 }
 
-/// Whether the next frame of a connection may be looked at.
+/// Whether a connection may process its next frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flow {
-    /// Yes.
+    /// The connection may process frames and read from its socket.
     Read,
-    /// Not before the connection is woken again: its connect request or an
-    /// authentication step is under way, or the server has too much in process.
+    /// The connection must pause until it is woken, for example because its connect request or an
+    /// authentication step is in progress, or because the server has too many outstanding requests.
     Hold,
 }
 
-/// What became of a frame.
+/// The result of passing a frame to the service.
 #[derive(Debug)]
 pub enum Verdict {
-    /// Answered, or on its way.
+    /// The service has answered the request or accepted it for processing.
     Taken,
-    /// The frame needs more work, or its connection has used up its turn. It is offered again after other connections
-    /// have run.
+    /// The frame needs more work, or the connection has used up its turn. The connection must offer the same
+    /// frame again after other connections have run.
     Later,
-    /// The connection has to go; bytes that are outgoing already are still sent.
+    /// The connection must close. Output that is already queued is sent first.
     Close(CloseReason),
 }
 
-/// What the first four bytes of a connection mean.
+/// The meaning of the first four bytes of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FirstBytes {
     /// The length of a frame.
@@ -76,29 +77,32 @@ pub enum FirstBytes {
 /// The answer to a four-letter word.
 #[derive(Default)]
 pub struct WordAnswer {
-    /// What is sent before the connection is closed.
+    /// The bytes to send before the connection is closed.
     pub bytes: Vec<u8>,
-    /// Dropped when the bytes have left, or the connection is gone.
+    /// A guard, such as a concurrency permit, that is held until the bytes have been sent or the connection
+    /// has closed.
     pub until_sent: Option<Box<dyn Send>>,
 }
 
-/// Outgoing bytes taken from a client.
+/// Describes the state of a connection's output queue after [`Service::take_outgoing`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outgoing {
-    /// The connection ends when these bytes are sent.
+    /// The connection must close once the bytes just taken have been sent.
     pub close_after: bool,
-    /// There are more, which wait for something else than the peer: it does not end before
-    /// they have left. The service wakes it then.
+    /// The service has output that it may not release yet, because it is waiting for a lease or for an audit
+    /// record to reach the disk. A pending close must wait for that output. The service wakes the connection
+    /// when the output is released.
     pub held: bool,
-    /// There is more of a long answer: the next portion is taken when this one is sent.
+    /// A long reply has further chunks. The connection takes the next one after it has sent this one.
     pub more: bool,
 }
 
-/// Why a connection ended.
+/// The reason why a client connection was closed.
 #[derive(Debug)]
 pub enum CloseReason {
+    /// The client closed the connection.
     PeerClosed,
-    /// Our last reply (closeSession, a refusal) was sent.
+    /// The server sent its final reply, such as the reply to `closeSession` or a refusal.
     Answered,
     /// A four-letter word was answered.
     Word,
@@ -108,35 +112,37 @@ pub enum CloseReason {
         /// `jute.maxbuffer`.
         limit: usize,
     },
-    /// A frame is no request; the text says in what.
+    /// A frame is not a valid request. The text describes the problem.
     Malformed(&'static str),
-    /// Large requests of all clients together exceed `largeRequestMaxBytes`.
+    /// The large requests of all clients together would exceed `largeRequestMaxBytes`.
     LargeRequests,
-    /// The connection throttle refused it.
+    /// The connection throttle or a fair-share limit refused the connect request.
     Throttled,
-    /// The server does not serve (yet, or any more).
+    /// The server is not serving requests, either not yet or no longer.
     NotServing,
-    /// Idle longer than its session's time-out, or without a session too long.
+    /// The connection was idle for longer than its session timeout or, if it has no session, the sessionless
+    /// timeout.
     Idle,
-    /// It does not read what it is sent: more than [`crate::limits::OUTGOING_HARD`].
+    /// The client is not reading, and more than [`crate::limits::OUTGOING_HARD`] bytes of output are waiting.
     SlowReader {
-        /// Bytes that it left unread.
+        /// The number of bytes waiting to be sent.
         unsent: usize,
     },
-    /// The server ended it; the text says why.
+    /// The server closed the connection for the given reason.
     Ended(&'static str),
-    /// Its session moved to a newer connection.
+    /// The session moved to a newer connection.
     Replaced,
-    /// Its TLS handshake was refused; the service tells why.
+    /// The TLS handshake was refused. The details are reported through [`Service::tls_refused`].
     Handshake(Reason),
-    /// The server shuts down.
+    /// The server is shutting down.
     Shutdown,
     /// The socket failed.
     Io(io::Error),
 }
 
 impl CloseReason {
-    /// Is the peer to blame, so that the log says it at warning level?
+    /// Returns whether the reason points to a misbehaving client or an exceeded limit. Such closes are logged
+    /// as warnings.
     pub fn is_suspicious(&self) -> bool {
         matches!(
             self,
@@ -148,7 +154,8 @@ impl CloseReason {
         )
     }
 
-    /// Does the socket still take a proper goodbye?
+    /// Returns whether a graceful shutdown of the socket is worth attempting. It is not if the socket has
+    /// failed, the handshake was refused, or the client is unresponsive.
     pub fn is_polite(&self) -> bool {
         !matches!(
             self,
@@ -168,7 +175,8 @@ impl fmt::Display for CloseReason {
             CloseReason::Word => f.write_str("four-letter word answered"),
             CloseReason::FrameLength { length, limit } => write!(
                 f,
-                "frame length {length} is outside 0..{limit}: no ZooKeeper client, or a request above jute.maxbuffer"
+                "frame length {length} is outside 0..{limit}: either this is not a ZooKeeper client, or \
+                 the request is larger than jute.maxbuffer"
             ),
             CloseReason::Malformed(why) => write!(f, "malformed frame: {why}"),
             CloseReason::LargeRequests => f.write_str("large requests exceed largeRequestMaxBytes"),
@@ -178,121 +186,131 @@ impl fmt::Display for CloseReason {
             CloseReason::NotServing => f.write_str("the server is not serving requests"),
             CloseReason::Idle => f.write_str("idle for too long"),
             CloseReason::SlowReader { unsent } => {
-                write!(f, "the client does not read: {unsent} bytes of replies and events are waiting")
+                write!(f, "the client is not reading: {unsent} bytes of replies and watch events are waiting \
+                     to be sent")
             }
             CloseReason::Ended(why) => f.write_str(why),
-            CloseReason::Replaced => f.write_str("its session came back on another connection"),
+            CloseReason::Replaced => f.write_str("the session moved to another connection"),
             CloseReason::Handshake(reason) => write!(f, "TLS refused: {reason}"),
-            CloseReason::Shutdown => f.write_str("the server shuts down"),
+            CloseReason::Shutdown => f.write_str("the server is shutting down"),
             CloseReason::Io(e) => write!(f, "socket error: {e}"),
         }
     }
 }
 
-/// The server behind the connections.
+/// The server, as seen by its client connections.
 pub trait Service: Send + Sync + 'static {
-    /// What it keeps for one connection.
+    /// The state that the service keeps for each connection.
     type Client: Send + Sync + 'static;
-    /// What the frames of one read leave for the core; handed over at once.
+    /// Collects the requests from one read that must go to the core loop, so that they can be submitted
+    /// together.
     type Batch: Default + Send;
 
-    /// Both clocks; asked once for all frames of one read.
+    /// Returns the current monotonic and wall-clock time. All frames from one read share one call.
     fn now(&self) -> Now;
 
-    /// A connection was accepted.
+    /// Creates the state for a newly accepted connection.
     fn open(&self, id: ConnId, peer: Peer, waker: &Arc<TaskWaker>) -> Arc<Self::Client>;
 
-    /// The connection is encrypted from here on; who the peer is by its certificate, if it showed one.
-    /// Comes before its first frame.
+    /// Reports a successful TLS handshake, with the identity from the client's certificate if it presented
+    /// one. This is called before the connection's first frame.
     fn secured(&self, client: &Arc<Self::Client>, identity: Option<&X509Identity>);
 
-    /// A TLS handshake was refused.
+    /// Reports that a TLS handshake was refused.
     fn tls_refused(&self, peer: Peer, refusal: &Refusal);
 
-    /// Are the first four bytes a four-letter word?
+    /// Determines whether the first four bytes of a connection are a four-letter word or a frame length.
     fn first_bytes(&self, bytes: [u8; 4]) -> FirstBytes;
 
-    /// Answers a four-letter word. Called on a thread that may block.
+    /// Answers a four-letter word. This runs on a blocking thread.
     fn answer_word(&self, client: &Arc<Self::Client>, word: [u8; 4], argument: &[u8]) -> WordAnswer;
 
-    /// Can connect requests be taken now?
+    /// Returns whether the server currently accepts connect requests.
     fn is_serving(&self) -> bool;
 
-    /// The first frame, without its length: the connect request.
+    /// Handles the first frame, which is the connect request. `body` excludes the length prefix.
     fn connect(&self, client: &Arc<Self::Client>, body: &[u8], now: Now, batch: &mut Self::Batch) -> Verdict;
 
-    /// Every further frame, without its length.
+    /// Handles each later frame. `body` excludes the length prefix.
     fn request(&self, client: &Arc<Self::Client>, body: &[u8], now: Now, batch: &mut Self::Batch) -> Verdict;
 
-    /// Why a frame of this length is not taken from the client, asked before its body arrives.
+    /// Returns the reason to reject a frame of this length from this client, if there is one. This is called
+    /// as soon as the length is known, possibly before the body has arrived.
     fn refuses(&self, _client: &Self::Client, _length: usize) -> Option<CloseReason> {
         None
     }
 
-    /// The end of a read: what its frames left for the core.
+    /// Submits the requests collected from one read to the core loop.
     fn submit(&self, batch: Self::Batch);
 
-    /// Asked before each frame and after each wake.
+    /// Returns whether the connection may process its next frame. This is called before each frame and after
+    /// each wakeup.
     fn flow(&self, client: &Self::Client) -> Flow;
 
-    /// Does the client ask for more than its share? Asked after each read.
+    /// Returns whether the client is over its fair-share limit. If so, the connection yields after each read.
     fn is_over_limit(&self, _client: &Self::Client) -> bool {
         false
     }
 
-    /// The runtime on which the connection goes on, if it is not the caller's. Asked before each poll.
+    /// Returns the runtime that the connection should move to, or `None` if it should stay on the current
+    /// one. This is called before each poll.
     fn moves_to(&self, _client: &Self::Client) -> Option<Handle> {
         None
     }
 
-    /// Bytes that are outgoing.
+    /// Returns the number of output bytes queued for the client.
     fn outgoing_len(&self, client: &Self::Client) -> usize;
 
     /// Reports how many of the bytes taken by [`Service::take_outgoing`] the socket has not accepted yet.
     fn note_unsent(&self, _client: &Self::Client, _bytes: usize) {}
 
-    /// Lends an empty buffer with room, so that answers to the coming frames need no
-    /// allocation; it comes back with [`Service::take_outgoing`]. Left alone when
-    /// something is outgoing already.
+    /// Offers an empty buffer with spare capacity, so that the next replies can be queued without allocating.
+    ///
+    /// The service may take the buffer, and then returns it through [`Service::take_outgoing`]. It leaves
+    /// `buffer` unchanged if output is already queued.
     fn lend(&self, client: &Self::Client, buffer: &mut Vec<u8>);
 
-    /// Exchanges what is outgoing for `into`, which is empty.
+    /// Moves the queued output into `into`, which must be empty. Of a long reply, only the next chunk is
+    /// moved.
+    ///
+    /// For a plaintext connection this may be called from any thread, through [`TaskWaker::send`].
     fn take_outgoing(&self, client: &Arc<Self::Client>, into: &mut Vec<u8>) -> Outgoing;
 
-    /// How long the client may be silent: its session time-out. `None` without a session.
+    /// Returns the client's session timeout, which is also its idle timeout, or `None` if it has no session.
     fn session_timeout(&self, client: &Self::Client) -> Option<Duration>;
 
-    /// Are requests of the client under way? Then it is not idle, whatever its socket says.
+    /// Returns whether the client has requests in progress. Such a client is not considered idle, even if it
+    /// sends nothing.
     fn is_busy(&self, client: &Self::Client) -> bool;
 
-    /// The connection is gone.
+    /// Reports that the connection has closed.
     fn closed(&self, client: &Arc<Self::Client>, why: &CloseReason);
 
-    /// Something that metrics count.
+    /// Records an event in the metrics.
     fn count(&self, event: NetEvent);
 }
 
-/// What the listeners count.
+/// A network event that is counted in the metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NetEvent {
-    /// Refused at accept by `maxClientCnxns`, `maxCnxns`, or at connect by the throttle.
+    /// A connection was refused by `maxClientCnxns` or `maxCnxns`, or its connect request was throttled.
     Rejected,
-    /// The client went away by itself.
+    /// The client closed the connection, or the socket failed.
     Dropped,
-    /// Closed because it was idle.
+    /// A connection was closed because it was idle.
     Expired,
     /// A large request was refused.
     LargeRejected,
-    /// A TLS connection was closed before its handshake, because the server does not serve.
+    /// A TLS connection was closed before its handshake because the server is not serving requests.
     DroppedEarly,
-    /// A plain connection came where TLS is configured; from this machine?
+    /// A client connected without TLS to a server that has TLS configured.
     Plain {
-        /// It came over loopback.
+        /// Whether the client connected from a loopback address.
         local: bool,
     },
-    /// The throttle let a connect request pass; tokens that are missing from the full bucket.
+    /// The connection throttle admitted a connect request.
     Admitted {
-        /// Missing tokens.
+        /// The number of tokens needed to refill the throttle's bucket.
         deficit: u64,
     },
 }

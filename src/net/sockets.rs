@@ -15,11 +15,12 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::config::settings::IpStack;
 
-/// The addresses of a host without duplicates, IPv4 before IPv6 as in Java. This blocks on the name service.
+/// Resolves a host to its addresses, without duplicates and with IPv4 before IPv6 as in Java. This blocks
+/// during the name lookup.
 ///
 /// # Errors
 ///
-/// The name cannot be resolved.
+/// Fails if the name cannot be resolved.
 pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let mut addresses = Vec::new();
     for address in (host, port).to_socket_addrs()? {
@@ -42,7 +43,7 @@ impl Sockets {
     ///
     /// # Errors
     ///
-    /// The host has no local address, or one of its local addresses cannot be bound.
+    /// Fails if the host has no local address, or if one of its local addresses cannot be bound.
     pub fn bind(host: Option<&str>, port: u16, stack: IpStack) -> io::Result<Sockets> {
         if let Some(host) = host {
             return Sockets::bind_local(&resolve(host, port)?, stack);
@@ -51,14 +52,16 @@ impl Sockets {
         if stack == IpStack::PreferIpv4 {
             return ipv4();
         }
-        // The IPv6 wildcard accepts IPv4 as well. A sandbox may forbid IPv6 with any error.
+        // The IPv6 wildcard accepts IPv4 connections as well. A sandbox that forbids IPv6 may return any
+        // error, so fall back to IPv4 unless the port is in use.
         match Sockets::bind_local(&[(Ipv6Addr::UNSPECIFIED, port).into()], stack) {
             Err(e) if e.kind() != io::ErrorKind::AddrInUse => ipv4(),
             outcome => outcome,
         }
     }
 
-    /// Binds those of `addresses` that belong to this machine. They are in the order of [`resolve`].
+    /// Binds those of `addresses` that belong to this machine. The addresses must be ordered as [`resolve`]
+    /// returns them.
     fn bind_local(addresses: &[SocketAddr], stack: IpStack) -> io::Result<Sockets> {
         let mut bound: Vec<(SocketAddr, OwnedFd)> = Vec::new();
         let mut not_local = None;
@@ -67,16 +70,19 @@ impl Sockets {
                 if stack == IpStack::PreferIpv4 && first.is_ipv4() && address.is_ipv6() {
                     break;
                 }
-                // With port 0 the kernel has chosen one.
+                // If port 0 was requested, the remaining addresses must use the port that the kernel chose
+                // for the first.
                 address.set_port(first.port());
             }
             match bind_one(address) {
                 Ok(socket) => bound.push(socket),
+                // These errors mean that the address is not usable on this machine, so skip it.
                 Err(e @ (Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT | Errno::INVAL)) => {
                     not_local.get_or_insert(io::Error::from(e));
                 }
                 Err(e) if addresses.len() == 1 => return Err(e.into()),
-                // Going on without this address would leave its connections to another process.
+                // Fail instead of skipping the address, because connections to it could reach another
+                // process.
                 Err(e) => {
                     return Err(io::Error::new(e.kind(), format!("{} at {address}", io::Error::from(e))));
                 }
@@ -88,7 +94,7 @@ impl Sockets {
         Ok(Sockets { bound })
     }
 
-    /// The addresses that are bound.
+    /// Returns the bound addresses.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         self.bound.iter().map(|(address, _)| *address)
     }
@@ -98,11 +104,11 @@ impl Sockets {
         self.bound.retain(|(address, _)| other.addresses().all(|taken| taken != *address));
     }
 
-    /// Starts to listen. Connections wait until they are accepted.
+    /// Starts listening. The kernel queues incoming connections until they are accepted.
     ///
     /// # Errors
     ///
-    /// Another process has started to listen there meanwhile.
+    /// Fails if another process has started listening on one of the addresses since they were bound.
     pub fn listen(self, backlog: i32) -> io::Result<Listening> {
         let mut listeners = Vec::new();
         for (_, socket) in self.bound {
@@ -129,34 +135,34 @@ fn bind_one(address: SocketAddr) -> Result<(SocketAddr, OwnedFd), Errno> {
     Ok((bound, socket))
 }
 
-/// Sockets that listen, and are not registered with a runtime yet.
+/// Listening sockets that are not yet registered with a tokio runtime.
 #[derive(Debug)]
 pub struct Listening {
     listeners: Vec<std::net::TcpListener>,
 }
 
 impl Listening {
-    /// The first address. All have the same port.
+    /// Returns the first address. All addresses have the same port.
     ///
     /// # Errors
     ///
-    /// There is no socket, or the system does not report its address.
+    /// Fails if there is no socket, or if the operating system cannot report its address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listeners.first().ok_or(io::ErrorKind::NotFound)?.local_addr()
     }
 
-    /// Registers the sockets with the current runtime.
+    /// Registers the sockets with the current tokio runtime.
     ///
     /// # Errors
     ///
-    /// The runtime does not take a socket.
+    /// Fails if the runtime cannot register one of the sockets.
     pub fn register(self) -> io::Result<Listener> {
         let listeners = self.listeners.into_iter().map(TcpListener::from_std).collect::<io::Result<_>>()?;
         Ok(Listener { listeners })
     }
 }
 
-/// Accepts the connections of all addresses of one port.
+/// Accepts connections on all addresses of one port.
 #[derive(Debug)]
 pub struct Listener {
     listeners: Vec<TcpListener>,
@@ -172,7 +178,7 @@ impl Listener {
         poll_fn(|context| {
             for (index, listener) in self.listeners.iter().enumerate() {
                 if let Poll::Ready(accepted) = listener.poll_accept(context) {
-                    // This address is polled last next time, so that a busy one cannot starve the others.
+                    // Poll this address last next time, so that a busy address cannot starve the others.
                     self.listeners.rotate_left(index + 1);
                     return Poll::Ready(accepted);
                 }

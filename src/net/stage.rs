@@ -1,30 +1,33 @@
-//! Where a connection stands in its life.
+//! The protocol stages of a client connection.
 //!
-//! # Invariants
-//!
-//! * A connection goes from the first stage on and never back.
+//! A ZooKeeper client goes through `Initial`, `Connect` and `Open`. A connection that sends a four-letter
+//! word goes through `Initial`, `Word` and `Answered`. A connection never returns to an earlier stage.
 
 use tokio::task::JoinHandle;
 
 use super::service::WordAnswer;
 
-/// Where a connection stands in its life.
+/// The stage of a client connection, which determines how its next bytes are interpreted.
 pub(super) enum Stage {
-    /// Nothing was read: a four-letter word or the length of the connect request.
+    /// Waiting for the first bytes, which are either a four-letter word or the length of the connect request.
     First,
-    /// The connect request is still to come or is arriving.
+    /// Waiting for the rest of the connect request.
     Connect,
-    /// Requests.
+    /// The connect request has been passed to the service. All further frames are ordinary requests.
     Open,
-    /// A four-letter word is being answered on another thread.
+    /// The answer to a four-letter word is being computed on a blocking thread.
     Word(JoinHandle<WordAnswer>),
-    /// It is answered; the right to answer is held until the answer has left.
+    /// The answer is being sent. The field only keeps [`WordAnswer::guard`] alive until the connection is
+    /// dropped.
     Answered(#[allow(dead_code)] Option<Box<dyn Send>>),
 }
 
-/// What the start of a stream turned out to be.
+/// The result of checking the start of a stream for a four-letter word.
 pub(super) enum First {
+    /// More bytes are needed, either for the first four or for the word's argument.
     Partial,
+    /// The stream starts with a frame length.
     Length,
+    /// The stream starts with a four-letter word, which is now being answered.
     Word,
 }

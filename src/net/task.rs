@@ -1,9 +1,10 @@
-//! The task of a connection, which moves to the runtime that its service names.
+//! The task that runs a client connection, and moves it to another runtime when the service asks for that.
 //!
-//! # Invariants
+//! The server uses this to move the connections of clients that are over their fair-share limit to a
+//! lower-priority thread, and back again.
 //!
-//! * A connection moves between two polls, and its new task polls it at once: no wake is lost.
-//! * Its socket stays registered with the runtime that accepted it.
+//! A connection moves only between two polls. No wakeup is lost, because a newly spawned task is always
+//! polled once. The socket stays registered with the I/O driver of the runtime that accepted it.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::connection::Connection;
 use super::service::Service;
 
-/// Ready when the connection has ended or moved.
+/// A future that completes when the connection has closed or has moved to a task on another runtime.
 pub(super) struct ConnectionTask<S, V: Service>(Option<Connection<S, V>>);
 
 impl<S, V: Service> ConnectionTask<S, V> {

@@ -1,4 +1,4 @@
-//! Connections over in-memory streams, in front of a service that echoes.
+//! Tests of client connections, using in-memory streams and an echo service.
 
 mod direct;
 mod echo;
@@ -19,7 +19,7 @@ use echo::{Echo, EchoClient};
 
 const MAX_FRAME: usize = 1 << 20;
 
-/// A running connection, seen from its client.
+/// A running connection, together with the client's end of its stream.
 struct Rig {
     service: Arc<Echo>,
     registry: Arc<Registry<EchoClient>>,
@@ -61,14 +61,14 @@ impl Rig {
         body
     }
 
-    /// What arrives until the end, and why the connection ended.
+    /// Reads until the connection closes. Returns the remaining bytes and the close reason.
     async fn end(mut self) -> (Vec<u8>, String) {
         let mut rest = Vec::new();
         let _ = self.far.read_to_end(&mut rest).await;
         self.task.await.expect("no panic");
         assert!(self.registry.is_empty());
         let closed = self.service.closed.lock();
-        assert_eq!(closed.len(), 1, "closed is told once: {closed:?}");
+        assert_eq!(closed.len(), 1, "Service::closed must be called exactly once: {closed:?}");
         (rest, closed[0].clone())
     }
 }
@@ -228,7 +228,7 @@ async fn a_refused_request_closes_after_the_replies_before_it() {
 
 #[tokio::test]
 async fn the_last_reply_is_sent_before_the_end() {
-    let rig = Rig::connected(10).await; // the pipe is shorter than the reply
+    let rig = Rig::connected(10).await; // The pipe's buffer is smaller than the reply.
     let writing = [frame(b"bye! and thanks"), frame(b"too late")].concat();
     let (mut reader, mut writer) = tokio::io::split(rig.far);
     let writing = tokio::spawn(async move { writer.write_all(&writing).await });
@@ -285,7 +285,7 @@ async fn a_client_that_does_not_read_stops_being_read() {
 
 #[tokio::test]
 async fn frames_held_back_by_large_answers_go_on_when_those_have_left() {
-    let mut rig = Rig::connected(64 << 20).await; // the pipe takes everything at once
+    let mut rig = Rig::connected(64 << 20).await; // The pipe can buffer all replies at once.
     let many: Vec<u8> = std::iter::repeat_n(frame(b"many"), 50).flatten().collect();
     rig.far.write_all(&[many, frame(b"last")].concat()).await.expect("written");
     for _ in 0..50 {
@@ -362,7 +362,7 @@ async fn silence_ends_a_connection_and_traffic_or_work_keep_it() {
     rig.client().busy.store(false, Relaxed);
     rig.client().timeout_ms.store(30_000, Relaxed);
     sweep(&rig, 4000);
-    assert_eq!(rig.registry.sweep(&*rig.service, Instant::from_millis(33_000), true), 34_000, "pardoned");
+    assert_eq!(rig.registry.sweep(&*rig.service, Instant::from_millis(33_000), true), 34_000, "the timeout restarts after a pause of the server");
     assert_eq!(rig.registry.len(), 1);
     sweep(&rig, 64_000);
     let service = Arc::clone(&rig.service);
@@ -386,7 +386,7 @@ async fn those_who_fell_silent_together_are_closed_a_few_at_a_time() {
     assert_eq!(
         (sweep(5000), killed()),
         (5000 + CLOSED_APART_MS, 3 * CLOSED_AT_ONCE + 3),
-        "the later, the more"
+        "the batch grows with the delay"
     );
     for ms in 5001..5010 {
         sweep(ms);
@@ -419,7 +419,7 @@ async fn an_idle_connection_owns_no_buffer() {
     }
     assert_eq!(rig.client().outgoing.lock().capacity(), 0);
     assert!(size_of::<Connection<tokio::net::TcpStream, Echo>>() <= 320);
-    // a poll without news allocates nothing that stays
+    // With no new input, the task is still pending.
     let mut context = Context::from_waker(Waker::noop());
     assert!(matches!(Pin::new(&mut rig.task).poll(&mut context), Poll::Pending));
 }

@@ -1,38 +1,41 @@
-//! The connection throttle: a token bucket with BLUE's random early refusal
-//! (ZooKeeper's `BlueThrottle`, keys `connection_throttle_*`).
+//! Limits the rate of connect requests, like ZooKeeper's `BlueThrottle` (the `connection_throttle_*`
+//! settings).
 //!
-//! # Invariants
+//! The throttle is a token bucket, optionally combined with the BLUE queue management algorithm. BLUE refuses
+//! requests at random, with a probability that rises while the bucket is empty and falls while it is nearly
+//! full.
 //!
-//! * Pure: time and randomness are arguments.
-//! * There are never more tokens than the bucket holds.
+//! The caller supplies the time and the random numbers, so the throttle is deterministic.
 
 use crate::config::settings::ConnectionThrottle;
 use crate::types::Instant;
 
-/// What a connect request is about; its weight follows from it.
+/// The kind of a connect request, which determines how many tokens it costs if weights are enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConnectKind {
-    /// A new session that the whole ensemble knows.
+    /// A new global session, which is replicated to the whole ensemble.
     Global,
-    /// A new session of this server alone.
+    /// A new local session, which exists only on this server.
     Local,
-    /// A session that comes back.
+    /// A reconnect to an existing session.
     Renew,
 }
 
-/// The throttle's state.
+/// A token bucket with random early refusal, for connect requests.
 #[derive(Debug)]
 pub struct BlueThrottle {
     settings: ConnectionThrottle,
     capacity: u64,
     tokens: u64,
+    /// Time of the last refill, in monotonic milliseconds.
     filled_ms: u64,
+    /// Time at which `drop_chance` was last re-evaluated, in monotonic milliseconds.
     adjusted_ms: u64,
     drop_chance: f64,
 }
 
 impl BlueThrottle {
-    /// A full bucket; `None` when the throttle is switched off.
+    /// Creates a throttle with a full bucket. Returns `None` if throttling is disabled.
     pub fn new(settings: &ConnectionThrottle, now: Instant) -> Option<BlueThrottle> {
         let capacity = u64::from(settings.tokens?);
         Some(BlueThrottle {
@@ -45,7 +48,8 @@ impl BlueThrottle {
         })
     }
 
-    /// Does a connect request pass? `random` is uniform in 0..1.
+    /// Returns whether a connect request is admitted, and deducts its tokens if so. `random` must be
+    /// uniformly distributed in `0..1`.
     pub fn admit(&mut self, kind: ConnectKind, now: Instant, random: f64) -> bool {
         let now_ms = now.millis();
         self.fill(now_ms);
@@ -60,12 +64,12 @@ impl BlueThrottle {
         true
     }
 
-    /// Tokens missing from the full bucket.
+    /// Returns the number of tokens needed to refill the bucket.
     pub fn deficit(&self) -> u64 {
         self.capacity - self.tokens
     }
 
-    /// The chance of an early refusal, 0..1.
+    /// Returns the current probability of a random refusal, from 0 to 1.
     pub fn drop_chance(&self) -> f64 {
         self.drop_chance
     }
@@ -91,7 +95,8 @@ impl BlueThrottle {
         }
     }
 
-    /// Adjusts the chance of refusal to how empty the bucket is, then rolls the dice.
+    /// Updates the refusal probability from the bucket's level, at most once per `freeze_ms`. Returns whether
+    /// the request passes the random check.
     fn blue(&mut self, freeze_ms: u64, now_ms: u64, random: f64) -> bool {
         if now_ms.saturating_sub(self.adjusted_ms) > freeze_ms {
             let calm = (self.capacity as f64 * self.settings.decrease_ratio).round();
@@ -153,7 +158,7 @@ mod tests {
         throttle.filled_ms = 25;
         assert!(!throttle.admit(ConnectKind::Global, at(25), 0.9));
         assert_eq!(throttle.drop_chance(), 0.5);
-        assert!(!throttle.admit(ConnectKind::Global, at(40), 0.4), "there are tokens, the dice refuse");
+        assert!(!throttle.admit(ConnectKind::Global, at(40), 0.4), "refused at random although tokens are available");
         assert!(throttle.admit(ConnectKind::Global, at(100_000), 0.4));
         assert_eq!(throttle.drop_chance(), 0.25);
     }

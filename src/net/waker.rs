@@ -1,10 +1,10 @@
-//! Waking and killing the task of one connection from any thread.
+//! Wakes or kills the task of a client connection from any thread.
 //!
 //! # Invariants
 //!
-//! * A wake that comes after the task has registered is never lost: the runtime
-//!   polls a task again that was woken while it ran.
-//! * A kill is for good, and the first reason stays.
+//! * A wakeup that follows [`TaskWaker::register`] is never lost, because the runtime polls a task again if
+//!   it was woken while it was running.
+//! * A kill cannot be undone. If a connection is killed more than once, the first reason is kept.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -15,19 +15,19 @@ use parking_lot::Mutex;
 use super::CloseReason;
 use super::direct::Direct;
 
-/// Why a connection is killed from outside.
+/// The reason why another task or thread kills a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Kill {
-    /// Idle for too long.
+    /// The connection was idle for too long.
     Idle = 1,
-    /// Its session is served by a newer connection.
+    /// The session has moved to a newer connection.
     Replaced = 2,
-    /// The server shuts down.
+    /// The server is shutting down.
     Shutdown = 3,
-    /// The server stopped serving.
+    /// The server has stopped serving requests.
     NotServing = 4,
-    /// An administrator has the server shed connections.
+    /// An administrator asked the server to shed connections.
     Shed = 5,
 }
 
@@ -38,27 +38,28 @@ impl From<Kill> for CloseReason {
             Kill::Replaced => CloseReason::Replaced,
             Kill::Shutdown => CloseReason::Shutdown,
             Kill::NotServing => CloseReason::NotServing,
-            Kill::Shed => CloseReason::Ended("an administrator has connections shed"),
+            Kill::Shed => CloseReason::Ended("an administrator asked the server to shed connections"),
         }
     }
 }
 
-/// The handle by which other threads reach a connection's task.
+/// The handle through which other threads wake or kill a connection's task.
 #[derive(Default)]
 pub struct TaskWaker {
     slot: Mutex<Slot>,
+    /// The discriminant of the [`KillReason`], or 0 if the connection has not been killed.
     kill: AtomicU8,
 }
 
 #[derive(Default)]
 struct Slot {
     waker: Option<Waker>,
-    /// The short way to the socket, where there is one.
+    /// Writes to the socket without waking the task. Only plaintext connections have one.
     line: Option<Arc<dyn Direct>>,
 }
 
 impl TaskWaker {
-    /// Remembers the task; called at the start of each poll.
+    /// Stores the task's waker. The task calls this at the start of each poll.
     pub fn register(&self, waker: &Waker) {
         let mut slot = self.slot.lock();
         if !slot.waker.as_ref().is_some_and(|old| old.will_wake(waker)) {
@@ -66,13 +67,16 @@ impl TaskWaker {
         }
     }
 
-    /// From now on [`TaskWaker::send`] goes the short way.
+    /// Enables direct writes for [`TaskWaker::send`].
     pub(super) fn set_direct(&self, line: Arc<dyn Direct>) {
         self.slot.lock().line = Some(line);
     }
 
-    /// Sends what is outgoing on the caller's thread where that is possible at once, and wakes the
-    /// task where it is not. For few connections at a time: the caller pays for the system call.
+    /// Writes the queued output on the calling thread if that is possible without waiting, and wakes the task
+    /// otherwise.
+    ///
+    /// The caller pays for the system call, so use [`TaskWaker::wake`] when many connections have output at
+    /// once.
     pub fn send(&self) {
         let line = self.slot.lock().line.clone();
         if !line.is_some_and(|line| line.send()) {
@@ -80,16 +84,18 @@ impl TaskWaker {
         }
     }
 
-    /// Lets the task look at its outgoing bytes and its flow again.
+    /// Wakes the task, which then checks again for queued output and backpressure.
     pub fn wake(&self) {
-        // Behind the lock: the task may run at once in place of a nicer thread, and would wait for what that one holds.
+        // Release the lock before waking. If this thread has a lower priority, the woken task may preempt it
+        // immediately and would then block on the lock.
         let waker = self.slot.lock().waker.clone();
         if let Some(waker) = waker {
             waker.wake();
         }
     }
 
-    /// Ends the connection without sending what is still outgoing.
+    /// Tells the task to close the connection. The task makes one last attempt to write its queued output,
+    /// but does not wait for the client to read it.
     pub fn kill(&self, why: Kill) {
         let first = self.kill.compare_exchange(0, why as u8, Ordering::AcqRel, Ordering::Relaxed);
         if first.is_ok() {
@@ -97,7 +103,7 @@ impl TaskWaker {
         }
     }
 
-    /// The reason, once the connection is killed.
+    /// Returns the reason if the connection has been killed.
     pub fn killed(&self) -> Option<Kill> {
         match self.kill.load(Ordering::Acquire) {
             0 => None,
@@ -109,7 +115,8 @@ impl TaskWaker {
         }
     }
 
-    /// Forgets the task: it is over.
+    /// Drops the task's waker and the direct writer after the connection has ended. This breaks the reference
+    /// cycle through the direct writer, which would keep the socket open.
     pub fn retire(&self) {
         *self.slot.lock() = Slot::default();
     }

@@ -1,12 +1,14 @@
-//! Connections that come in at the election port.
+//! Handles incoming connections on the election port.
 //!
-//! The caller says who it is, logs in where that is asked for, and only then is any of it acted upon.
+//! After the TLS handshake, if there is one, the connecting server sends its id and addresses and then
+//! authenticates with SASL if that is configured. The id and addresses are not used before authentication has
+//! succeeded.
 //!
 //! # Invariants
 //!
-//! * Handshakes are bounded in number and in time.
-//! * An id that cannot be a caller's (our own, a negative one, one of another host than the one proven) ends the
-//!   connection with a line that says so.
+//! * The number of concurrent handshakes and the duration of each are limited.
+//! * A connection is closed, and the reason logged, if its server id is negative, is this member's own id, or
+//!   belongs to a different host than the one that authenticated.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,13 +31,16 @@ use crate::peer::{Initial, InitialDecoded};
 use crate::types::ServerId;
 use crate::zab::dialling::Incoming;
 
-/// The id of observers of before 3.5, which have none of their own.
+/// The wildcard id sent by observers from before ZooKeeper 3.5, which have no id of their own.
 const OBSERVER: ServerId = ServerId(i64::MAX);
 
-/// Binds all addresses; the ones that cannot be are named. At least one must be. Blocks between tries.
+/// Binds all addresses in `listen`, making up to `most` attempts (unlimited if `None`) and sleeping between
+/// them.
+///
+/// After the last attempt, it is enough that one address is bound. The others are logged.
 pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, String> {
     if listen.is_empty() {
-        return Err("config: this server has no server line of its own".to_owned());
+        return Err("config: the configuration has no server line for this server".to_owned());
     }
     let mut tries = 0u32;
     loop {
@@ -54,7 +59,7 @@ pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, 
     }
 }
 
-/// Listens.
+/// Starts accepting connections on a bound socket.
 pub fn open(shared: &Arc<Shared>, socket: Reserved) -> Result<(), String> {
     let at = socket.at().clone();
     let me = Arc::clone(shared);
@@ -67,7 +72,8 @@ pub fn open(shared: &Arc<Shared>, socket: Reserved) -> Result<(), String> {
     Ok(())
 }
 
-/// Listens here and nowhere else: what is new is bound first, then what is left out is closed.
+/// Changes the set of listening addresses to `listen`. New addresses are bound before old ones are closed, so
+/// that a failure leaves the port reachable.
 pub async fn move_to(shared: Arc<Shared>, listen: Vec<PeerAddress>) {
     let _in_turn = shared.moving.lock().await;
     let new: Vec<PeerAddress> = {
@@ -79,12 +85,12 @@ pub async fn move_to(shared: Arc<Shared>, listen: Vec<PeerAddress>) {
         let bound = spawn_blocking(move || bind(&new, tries)).await;
         let opened = bound.map_err(|e| e.to_string()).and_then(|bound| {
             bound?.into_iter().try_for_each(|socket| {
-                info!(at = %socket.at(), "election: listening where the configuration says now");
+                info!(at = %socket.at(), "election: listening on the address from the new configuration");
                 open(&shared, socket)
             })
         });
         if let Err(why) = opened {
-            return error!("{why}; the election port stays where it was");
+            return error!("{why}; the election port keeps its previous addresses");
         }
     }
     shared.open.lock().retain(|at, task| {
@@ -96,6 +102,7 @@ pub async fn move_to(shared: Arc<Shared>, listen: Vec<PeerAddress>) {
     });
 }
 
+/// Performs the TLS and election handshakes on an accepted connection.
 async fn incoming(shared: &Arc<Shared>, stream: TcpStream, from: SocketAddr) {
     notifications::socket_options(&stream, &shared.config);
     let conn = match shared.auth.encrypt_accepted(stream, from.ip()).await {
@@ -105,13 +112,14 @@ async fn incoming(shared: &Arc<Shared>, stream: TcpStream, from: SocketAddr) {
     match timeout(shared.config.greeting, greet(shared, conn, from)).await {
         Ok(()) => {}
         Err(_) => {
-            let why = format!("it did not say who it is within {} ms", shared.config.greeting.as_millis());
+            let why = format!("the peer did not identify itself within {} ms", shared.config.greeting.as_millis());
             shared.acceptor.complaints.closed(from, &why);
         }
     }
 }
 
-/// Reads who calls, lets it log in, and decides about the connection.
+/// Reads the initial message, authenticates the peer and validates its server id. Then keeps the connection
+/// or calls the peer back.
 async fn greet(shared: &Arc<Shared>, mut conn: Conn, from: SocketAddr) {
     let initial = loop {
         match Initial::decode(&conn.inbox) {
@@ -124,6 +132,7 @@ async fn greet(shared: &Arc<Shared>, mut conn: Conn, from: SocketAddr) {
                     return shared.acceptor.complaints.left(from, &ended(&e));
                 }
             }
+            // A console inquiry starts with bytes that are deliberately not a valid initial message.
             Err(_) if conn.inbox.starts_with(inquiry::MAGIC) => return answer(shared, conn, from).await,
             Err(bad) => return shared.acceptor.complaints.garbage(from, &bad),
         }
@@ -137,31 +146,35 @@ async fn greet(shared: &Arc<Shared>, mut conn: Conn, from: SocketAddr) {
         return shared.acceptor.complaints.refused(from, &refusal);
     }
     if server == OBSERVER {
-        let why = "an observer of before 3.5 without an id of its own: give it a myid and a server line";
+        let why = "the peer is an observer from before ZooKeeper 3.5 that has no id; give it a myid file and \
+             a server line";
         return shared.acceptor.complaints.closed(from, why);
     }
     if server.0 < 0 {
-        return shared.acceptor.complaints.closed(from, &format!("{server} is no id of a member"));
+        return shared.acceptor.complaints.closed(from, &format!("{server} is not a valid member id"));
     }
     if server == shared.config.me {
         let why =
-            format!("it says that it is {server}, which is this server: two servers have the same myid");
+            format!("the peer identifies itself as {server}, which is this server's id; two servers have \
+                 the same myid");
         return shared.acceptor.complaints.closed(from, &why);
     }
     let said = believable(initial.addresses, from.ip()).await;
     let book = &shared.book;
     if !book.knows(server) {
-        info!(%from, %server, "a server outside of the configuration calls; it may be about to join");
+        info!(%from, %server, "a server that is not in the configuration has connected; it may be about to join");
     }
     if !shared.peers.announce(server, said, |id| book.knows(id)) {
-        return shared.acceptor.complaints.closed(from, "too many servers outside of the configuration");
+        return shared.acceptor.complaints.closed(from, "too many servers that are not in the configuration are connected");
     }
     decide(shared, conn, server, &who, from);
 }
 
+/// Serves a console inquiry and logs a failure.
 async fn answer(shared: &Shared, mut conn: Conn, from: SocketAddr) {
     let Some(inquiries) = shared.inquiries.get() else {
-        // Without the acknowledgement, the caller would take this member for an earlier release.
+        // Inquiries are not enabled yet. Acknowledge anyway, or the caller would conclude that this member
+        // runs a release that does not support them.
         let _ = conn.write(inquiry::MAGIC).await;
         return;
     };
@@ -177,7 +190,7 @@ async fn answer(shared: &Shared, mut conn: Conn, from: SocketAddr) {
 /// Keeps the connection of an authenticated member, or calls the member back.
 fn decide(shared: &Arc<Shared>, conn: Conn, server: ServerId, who: &Who, from: SocketAddr) {
     match shared.peers.incoming(server) {
-        Incoming::Keep if *who == Who::Left => shared.acceptor.complaints.left(from, "it went away"),
+        Incoming::Keep if *who == Who::Left => shared.acceptor.complaints.left(from, "the peer closed the connection"),
         Incoming::Keep => notifications::begin(shared, server, conn, from, None),
         Incoming::CallBack => {
             drop(conn);

@@ -1,9 +1,10 @@
-//! Who is where, by the configuration and by what strangers said of themselves.
+//! The election addresses of this member and of the other members, according to the configuration.
 //!
 //! # Invariants
 //!
-//! * A member of the configuration is called at its configured addresses. What it says of itself is added only if it
-//!   is the very host that it called from: nobody makes this server connect to a third one.
+//! * A member is dialled at its configured addresses. An address that it announces is used in addition only
+//!   if it resolves to the IP address that the member connected from, so that a peer cannot direct this
+//!   server to a third host.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -15,6 +16,7 @@ use crate::config::quorum::Ensemble;
 use crate::peer::ElectionAddress;
 use crate::types::ServerId;
 
+/// This member's own election addresses, and the configurations in which those of the others are looked up.
 #[derive(Debug)]
 pub struct AddressBook {
     own: RwLock<Vec<ElectionAddress>>,
@@ -22,37 +24,38 @@ pub struct AddressBook {
 }
 
 impl AddressBook {
-    /// Knows this member alone.
+    /// Creates an address book that knows only this member's own addresses.
     pub fn new(own: Vec<ElectionAddress>) -> AddressBook {
         AddressBook { own: RwLock::new(own), ensembles: RwLock::default() }
     }
 
-    /// This member can be called here from now on.
+    /// Replaces this member's own addresses.
     pub fn moved(&self, own: Vec<ElectionAddress>) {
         *self.own.write() = own;
     }
 
-    /// Knows these members from now on.
+    /// Sets the active configuration and, during a reconfiguration, the proposed one.
     pub fn set(&self, active: &Arc<Ensemble>, next: Option<&Arc<Ensemble>>) {
         *self.ensembles.write() = std::iter::once(active).chain(next).cloned().collect();
     }
 
-    /// The configurations.
+    /// Returns the known configurations, the active one first.
     pub fn ensembles(&self) -> Vec<Arc<Ensemble>> {
         self.ensembles.read().clone()
     }
 
-    /// Where this member can be called.
+    /// Returns this member's own election addresses.
     pub fn own(&self) -> Vec<ElectionAddress> {
         self.own.read().clone()
     }
 
-    /// Is it in a configuration?
+    /// Returns whether `server` appears in any known configuration.
     pub fn knows(&self, server: ServerId) -> bool {
         !self.configured(server).is_empty()
     }
 
-    /// Where the configurations say that it listens, the one in force first.
+    /// Returns the configured election addresses of `server` without duplicates, those of the active
+    /// configuration first.
     pub fn configured(&self, server: ServerId) -> Vec<ElectionAddress> {
         let Ok(id) = u64::try_from(server.0) else { return Vec::new() };
         let mut seen = BTreeSet::new();
@@ -66,7 +69,8 @@ impl AddressBook {
     }
 }
 
-/// What a caller says of itself, as far as it is where it calls from. Names are looked up: on a thread that may block.
+/// Returns those of a peer's announced addresses that resolve to `from`, the IP address that it connected
+/// from. Host names are resolved on a blocking thread.
 pub async fn believable(said: Vec<ElectionAddress>, from: IpAddr) -> Vec<ElectionAddress> {
     let from = from.to_canonical();
     let mut kept = Vec::new();

@@ -1,9 +1,8 @@
-//! What the election network has to know of the configuration.
+//! The settings of the election network.
 //!
-//! # Invariants
-//!
-//! * Resolved once at start; who the members are comes by [`super::ElectionNetwork::set_ensembles`], and where this one is by
-//!   [`super::ElectionNetwork::move_to`].
+//! They are read once at startup. Later changes to the membership arrive through
+//! [`super::ElectionNetwork::set_ensembles`], and changes to this member's own addresses through
+//! [`super::ElectionNetwork::move_to`].
 
 use std::time::Duration;
 
@@ -18,37 +17,39 @@ use crate::types::ServerId;
 /// Settings of the election network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ElectionConfig {
-    /// Who this is.
+    /// This member's id.
     pub me: ServerId,
-    /// Where this member can be called, as its server line says.
+    /// The election addresses in this member's server line, which it announces to its peers.
     pub own: Vec<ElectionAddress>,
-    /// Where it listens.
+    /// The addresses to bind.
     pub listen: Vec<PeerAddress>,
-    /// `quorumListenOnAllIPs`: on all addresses of this machine, wherever its server line says.
+    /// `quorumListenOnAllIPs`: listen on all addresses of this machine, regardless of the hosts in the server
+    /// line.
     pub everywhere: bool,
     /// The IP versions to listen on.
     pub stack: IpStack,
-    /// `electionPortBindRetry`; `None` is without end.
+    /// `electionPortBindRetry`: the number of attempts to bind the port. `None` means no limit.
     pub bind_tries: Option<u32>,
-    /// `multiAddress.enabled`: all own addresses are told, in the newer form of the first message.
+    /// `multiAddress.enabled`: announce all of this member's addresses, using the newer format of the initial
+    /// message.
     pub multi_address: bool,
-    /// `cnxTimeout`.
+    /// `cnxTimeout`: the time limit for connecting to another member.
     pub connect: Duration,
-    /// The first pause before a member that cannot be reached is dialled again. It doubles.
+    /// The initial delay before an unreachable member is dialled again. It doubles with each failure.
     pub redial: Duration,
-    /// `quorumCnxnTimeoutMs`: how long the other end may take to say who it is.
+    /// `quorumCnxnTimeoutMs`: the time limit for a connecting peer to identify itself and authenticate.
     pub greeting: Duration,
-    /// `tcpKeepAlive`.
+    /// `tcpKeepAlive`: whether to enable TCP keepalive.
     pub keep_alive: bool,
 }
 
-/// Where a member can be called, as its server line says.
+/// Returns the election addresses in a member's server line.
 pub fn own_addresses(own: &Member) -> Vec<ElectionAddress> {
     own.addresses.iter().map(|a| ElectionAddress { host: a.host.clone(), port: a.election_port }).collect()
 }
 
 impl ElectionConfig {
-    /// Of a member of the configured ensemble.
+    /// Derives the election settings of member `me` from the server's settings.
     pub fn of(settings: &Settings, me: ServerId) -> ElectionConfig {
         let quorum = &settings.quorum;
         let member = u64::try_from(me.0).ok().and_then(|id| quorum.ensemble.members.get(&id));

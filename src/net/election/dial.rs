@@ -1,9 +1,12 @@
-//! Connects to other members' election ports, as each member's [`Channel`](crate::zab::dialling::Channel) directs.
+//! Connects to the election ports of other members.
+//!
+//! Each member's [`Channel`](crate::zab::dialling::Channel) decides when to dial, and this module performs
+//! the I/O.
 //!
 //! # Invariants
 //!
-//! * A member is dialled by one task at a time.
-//! * Each failure is reported to the election at once.
+//! * At most one task dials a given member at any time.
+//! * Each failed dial is reported to the election immediately.
 
 use std::sync::Arc;
 
@@ -16,18 +19,20 @@ use crate::peer::{ElectionAddress, Initial, InitialProtocol};
 use crate::types::ServerId;
 use crate::zab::dialling::DialStep;
 
-/// Starts the task that dials a member, if its channel wants one and has none.
+/// Starts a task that dials a member, if the member's channel needs a connection and no such task is running.
 pub fn begin_if_needed(shared: &Arc<Shared>, to: ServerId) {
     if shared.peers.claim_dialling(to) {
         shared.acceptor.spawn(run(Arc::clone(shared), to));
     }
 }
 
+/// Carries out the dial steps of a member's channel until the channel is idle.
 async fn run(shared: Arc<Shared>, to: ServerId) {
     // Replacing or dropping the set cancels its attempts.
     let mut attempts = JoinSet::new();
     loop {
-        // Created before the poll, so that a change in between is not missed.
+        // Create this future before polling the channel, so that a notification between the poll and the wait
+        // is not missed.
         let contact = shared.peers.contact();
         match shared.peers.poll_dial(to) {
             DialStep::Idle => return,
@@ -42,6 +47,7 @@ async fn run(shared: Arc<Shared>, to: ServerId) {
                 () = contact => {}
                 () = shared.peers.clock().sleep_until(until) => {}
                 Some(outcome) = attempts.join_next() => {
+                    // The first outcome counts, so cancel any other attempt.
                     attempts = JoinSet::new();
                     finish(&shared, to, outcome.unwrap_or_else(|e| Err(e.to_string()))).await;
                 }
@@ -50,7 +56,7 @@ async fn run(shared: Arc<Shared>, to: ServerId) {
     }
 }
 
-/// The addresses in the configurations, and those that the member has announced.
+/// Returns a member's configured addresses, followed by any others that it has announced.
 fn addresses(shared: &Shared, of: ServerId) -> Vec<ElectionAddress> {
     let mut addresses = shared.book.configured(of);
     for announced in shared.peers.announced(of) {
@@ -65,13 +71,14 @@ fn addresses(shared: &Shared, of: ServerId) -> Vec<ElectionAddress> {
 async fn attempt(shared: Arc<Shared>, to: ServerId) -> Result<Dialled, String> {
     let addresses = addresses(&shared, to);
     if addresses.is_empty() {
-        return Err(format!("no configuration has {to}"));
+        return Err(format!("{to} is not in any known configuration"));
     }
     let history = shared.peers.history(to);
     connect(&addresses, shared.config.connect, &[], &history).await.map_err(|e| e.to_string())
 }
 
-/// Greets the member if an attempt has reached it, and reports the outcome of the dial.
+/// Performs the handshake if an attempt has connected, and reports the outcome to the channel. A failure is
+/// also reported to the election.
 async fn finish(shared: &Arc<Shared>, to: ServerId, attempt: Result<Dialled, String>) {
     let outcome = match attempt {
         Ok(dialled) if shared.peers.reached(to) => greet(shared, to, dialled).await,
@@ -80,7 +87,7 @@ async fn finish(shared: &Arc<Shared>, to: ServerId, attempt: Result<Dialled, Str
     };
     let Err(why) = outcome else { return shared.peers.greeted(to) };
     let Some(failures) = shared.peers.failed(to) else { return };
-    // A member that is down for a night must not fill the log.
+    // Warn at exponentially growing intervals, so that a member that is down for hours does not fill the log.
     if failures.is_power_of_two() {
         warn!(%to, failures, "election: cannot reach this member: {why}");
     } else {
@@ -89,7 +96,10 @@ async fn finish(shared: &Arc<Shared>, to: ServerId, attempt: Result<Dialled, Str
     shared.tell(ElectionEvent::PeerLost(to));
 }
 
-/// On success there is a connection, or the other end is about to make one.
+/// Performs the TLS handshake, sends the initial message and authenticates.
+///
+/// If this member has the larger id, the connection is kept. Otherwise it is closed, and the peer is expected
+/// to connect back.
 async fn greet(shared: &Arc<Shared>, to: ServerId, dialled: Dialled) -> Result<(), String> {
     let config = &shared.config;
     shared.peers.history(to).connected(&dialled);
@@ -110,7 +120,7 @@ async fn greet(shared: &Arc<Shared>, to: ServerId, dialled: Dialled) -> Result<(
         let patience = dialled.has_alternative.then_some(config.connect);
         notifications::begin(shared, to, conn, dialled.to, patience);
     } else {
-        debug!(%to, "election: this member has the larger id and calls back");
+        debug!(%to, "election: the peer has the larger id and will connect back");
     }
     Ok(())
 }

@@ -1,20 +1,25 @@
-//! One question from a member to another, for the console.
+//! Inquiries: one member asks another a single question, to collect data for the web console.
 //!
-//! An inquiry has a connection of its own to the election port, because that port is open in every role, every member
-//! knows it, and it has the TLS and SASL of the ensemble. It never touches the connection that carries votes.
+//! An inquiry opens its own connection to the election port. That port is used because it is open in every
+//! role, is known to every member, and is protected by the ensemble's TLS and SASL settings. The connection
+//! that carries votes is not affected.
+//!
+//! The exchange is as follows, with sizes in bytes:
 //!
 //! ```text
 //! → MAGIC, id of the caller (8)
 //! ← MAGIC                           ZooKeeper and earlier releases close the connection instead
-//! ⇄ SASL, where it is configured
+//! ⇄ SASL, if it is configured
 //! → length (4), question
 //! ← length (4), answer
 //! ```
 //!
 //! # Invariants
 //!
-//! * Only a member of the configuration is answered, and only after the checks that an election connection must pass.
-//! * Questions and answers are bounded in size, time and number. Answers are computed on other threads than the port's.
+//! * An inquiry is answered only if the caller is in the configuration and passes the same authentication
+//!   checks as an election connection.
+//! * The size, duration and concurrency of inquiries are limited. Answers are never computed on the election
+//!   port's threads.
 
 use std::io;
 use std::net::SocketAddr;
@@ -35,12 +40,13 @@ use crate::net::peering::history::AddressHistory;
 use crate::net::peering::{Conn, PeerAuth, Who};
 use crate::types::ServerId;
 
-/// Read as the first field of an election connection, this is a negative number and no protocol version.
+/// The first bytes of an inquiry. Read as the first field of an election connection, they form a negative
+/// number that is not a valid protocol version.
 pub(super) const MAGIC: &[u8; 8] = b"\xffoxkinq1";
 
 const LIMIT: Duration = Duration::from_millis(INQUIRY_MS);
 
-/// What the connection of an inquiry has proven.
+/// The security properties of the connection on which an inquiry arrived.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Protection {
     pub is_encrypted: bool,
@@ -54,20 +60,20 @@ pub struct Protection {
 /// Computes the answer to a question. It may block. `None` closes the connection without an answer.
 pub type Responder = dyn Fn(&[u8], Protection) -> Option<Vec<u8>> + Send + Sync;
 
-/// Why an inquiry has no answer.
+/// The reason why an inquiry failed.
 #[derive(Debug, thiserror::Error)]
 pub enum InquiryError {
     #[error(transparent)]
     Unreachable(#[from] Unreachable),
-    #[error("it does not take inquiries")]
+    #[error("the member does not support console inquiries")]
     Unsupported,
     #[error("{}: {}", .0.reason.cause(), .0.detail)]
     Refused(Refusal),
-    #[error("the caller is no member of the configuration")]
+    #[error("the server that sent the inquiry is not in the configuration")]
     NoMember,
     #[error("too many inquiries are in progress")]
     Busy,
-    #[error("it has not answered within {INQUIRY_MS} ms")]
+    #[error("the member did not respond within {INQUIRY_MS} ms")]
     Late,
     #[error("this member has not opened its election port yet")]
     Starting,
@@ -75,10 +81,14 @@ pub enum InquiryError {
     Io(#[from] io::Error),
 }
 
-/// Both ends of this member's inquiries. It exists before the election port does, and is completed during the start.
+/// Sends this member's inquiries and answers those of other members.
+///
+/// It is created before the election port is opened. Its identity and its responder are set later during
+/// startup.
 pub struct Inquiries {
     identity: OnceLock<(ServerId, Arc<PeerAuth>)>,
     responder: OnceLock<(Handle, Arc<Responder>)>,
+    /// Limits the number of answers that are computed concurrently.
     answering: Arc<Semaphore>,
 }
 
@@ -93,7 +103,8 @@ impl Default for Inquiries {
 }
 
 impl Inquiries {
-    /// Sets what answers. It will run on the blocking threads of the calling runtime.
+    /// Sets the function that answers questions. It will run on the blocking threads of the current tokio
+    /// runtime.
     pub fn answer_with(&self, responder: Arc<Responder>) {
         self.responder.get_or_init(|| (Handle::current(), responder));
     }
@@ -106,7 +117,8 @@ impl Inquiries {
     ///
     /// # Errors
     ///
-    /// There is no complete answer within [`INQUIRY_MS`].
+    /// Fails if the member cannot be reached, refuses the inquiry, or does not answer completely within
+    /// [`INQUIRY_MS`] milliseconds.
     pub async fn ask(&self, member: &Member, question: &[u8]) -> Result<Vec<u8>, InquiryError> {
         let (me, auth) = self.identity.get().ok_or(InquiryError::Starting)?;
         let exchange = async {
@@ -125,7 +137,7 @@ impl Inquiries {
         timeout(LIMIT, exchange).await.unwrap_or(Err(InquiryError::Late))
     }
 
-    /// Serves a connection whose inbox begins with [`MAGIC`].
+    /// Answers the inquiry on a connection whose read buffer starts with [`MAGIC`].
     pub(super) async fn serve(
         &self,
         mut conn: Conn,
@@ -138,16 +150,19 @@ impl Inquiries {
             let (runtime, responder) = self.responder.get().cloned().ok_or(InquiryError::Starting)?;
             let permit = Arc::clone(&self.answering).acquire_owned().await.map_err(|_| InquiryError::Busy)?;
             let answer = runtime.spawn_blocking(move || {
+                // The permit moves into the closure, so that it stays taken even if the inquiry times out
+                // while the responder is still running.
                 let _permit = permit;
                 responder(&question, protection)
             });
             let answer = answer.await.map_err(io::Error::from)?;
-            let answer = answer.ok_or_else(|| invalid("a question that this release does not know"))?;
+            let answer = answer.ok_or_else(|| invalid("this release does not support the requested inquiry"))?;
             Ok(write_frame(&mut conn, &answer).await?)
         };
         timeout(LIMIT, exchange).await.unwrap_or(Err(InquiryError::Late))
     }
 
+    /// Acknowledges the inquiry, authenticates the caller and checks that it is a member.
     async fn admit(
         &self,
         conn: &mut Conn,
@@ -178,7 +193,7 @@ fn invalid(what: &'static str) -> io::Error {
 }
 
 async fn write_frame(conn: &mut Conn, body: &[u8]) -> io::Result<()> {
-    let length = u32::try_from(body.len()).map_err(|_| invalid("a message that is too long"))?;
+    let length = u32::try_from(body.len()).map_err(|_| invalid("the inquiry message is too long"))?;
     conn.write(&[&length.to_be_bytes(), body].concat()).await
 }
 
@@ -186,7 +201,7 @@ async fn read_frame(conn: &mut Conn, limit: usize) -> io::Result<Vec<u8>> {
     conn.fill(size_of::<u32>()).await?;
     let length = conn.inbox.get_u32() as usize;
     if length > limit {
-        return Err(invalid("a message that is too long"));
+        return Err(invalid("the inquiry message is too long"));
     }
     conn.fill(length).await?;
     Ok(conn.inbox.split_to(length).to_vec())

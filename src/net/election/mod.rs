@@ -1,20 +1,24 @@
-//! Election connections: one between any two members, kept by the one with the larger id.
+//! The connections that carry leader election messages, the counterpart of ZooKeeper's `QuorumCnxManager`.
 //!
-//! | module | |
+//! Any two members share one connection, which is opened by the member with the larger id. The member with
+//! the smaller id connects only to identify itself and ask the other to connect back (a *call-back*).
+//! [`crate::zab::dialling`] decides when to connect and what to send, and this module performs the I/O.
+//!
+//! | module | purpose |
 //! |---|---|
 //! | [`config`] | settings |
-//! | `address_book` | who is where |
-//! | `peers` | the channel of each member, and the connection that it uses |
-//! | `accept` | connections that come in |
-//! | `dial` | connections that are made |
-//! | `inquiry` | questions of another member's console, on connections of their own |
-//! | `notifications` | notifications over a connection |
+//! | `address_book` | the election addresses of all members |
+//! | `peers` | the pending messages and current connection of each member |
+//! | `accept` | incoming connections |
+//! | `dial` | outgoing connections |
+//! | `inquiry` | requests between members for the web console, on separate connections |
+//! | `notifications` | sends and receives notifications on an established connection |
 //!
 //! # Invariants
 //!
-//! * [`crate::zab::dialling`] decides who dials whom and when, and what is sent. This module only carries that out.
-//! * Nothing here waits for a member: [`ElectionNetwork::send`] returns at once, whatever state its connection is in.
-//! * Notifications come with the id that the connection was admitted with, not with one that they claim.
+//! * [`ElectionNetwork::send`] never waits for another member, whatever the state of the connection.
+//! * A notification is attributed to the server id that was checked when its connection was established,
+//!   never to an id in the message.
 
 mod accept;
 mod address_book;
@@ -48,29 +52,27 @@ use config::own_addresses;
 pub use inquiry::{Inquiries, InquiryError, Protection};
 use peers::Peers;
 
-/// What the election network tells.
+/// An event that the election network reports to the member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ElectionEvent {
     Notification {
-        /// Of whom.
+        /// The sender.
         from: ServerId,
-        /// What it says.
         note: Notification,
     },
     Heartbeat {
-        /// Of whom.
+        /// The sender.
         from: ServerId,
-        /// What it says.
         heartbeat: Heartbeat,
     },
-    /// The connection to this member was lost, or it could not be reached just now.
+    /// The connection to this member was lost, or an attempt to connect to it failed.
     PeerLost(ServerId),
 }
 
-/// Who is told.
+/// The callback that receives [`ElectionEvent`]s. It runs on the election network's threads.
 pub type ElectionEvents = Arc<dyn Fn(ElectionEvent) + Send + Sync>;
 
-/// What all tasks share.
+/// The state shared by all tasks of the election network.
 struct Shared {
     config: ElectionConfig,
     auth: Arc<PeerAuth>,
@@ -78,9 +80,9 @@ struct Shared {
     book: AddressBook,
     peers: Peers,
     acceptor: Arc<PeerAcceptor>,
-    /// Where it listens.
+    /// The accept task of each address that this member listens on.
     open: Mutex<BTreeMap<PeerAddress, AbortHandle>>,
-    /// Ports move one move after the other.
+    /// Serializes changes of the listening addresses.
     moving: tokio::sync::Mutex<()>,
     inquiries: OnceLock<Arc<Inquiries>>,
 }
@@ -91,7 +93,7 @@ impl Shared {
     }
 }
 
-/// The election connections of a member. They end when it is dropped.
+/// A member's election port and its connections to the other members. Dropping it closes them all.
 pub struct ElectionNetwork {
     shared: Arc<Shared>,
 }
@@ -103,12 +105,12 @@ impl std::fmt::Debug for ElectionNetwork {
 }
 
 impl ElectionNetwork {
-    /// Binds the election port and listens, on threads of its own. Blocks for a second between tries of a port in use
-    /// (`electionPortBindRetry`).
+    /// Binds the election port and starts listening on dedicated threads. If an address cannot be bound, this
+    /// blocks for a second before each retry (`electionPortBindRetry`).
     ///
     /// # Errors
     ///
-    /// No address can be bound, in words with the cure; or there is no thread.
+    /// Returns a message for the operator if no address can be bound or the threads cannot be started.
     pub fn start(
         config: ElectionConfig,
         auth: Arc<PeerAuth>,
@@ -131,20 +133,22 @@ impl ElectionNetwork {
         Ok(ElectionNetwork { shared })
     }
 
-    /// From now on this member asks and answers inquiries.
+    /// Enables this member to send and answer console inquiries.
     pub fn take_inquiries(&self, inquiries: &Arc<Inquiries>) {
         inquiries.identify_as(self.shared.config.me, &self.shared.auth);
         self.shared.inquiries.get_or_init(|| Arc::clone(inquiries));
     }
 
-    /// Who the members are: those of the configuration in force, and of the one that is to come.
+    /// Sets the active configuration and, during a reconfiguration, the proposed one.
     pub fn set_ensembles(&self, active: &Arc<Ensemble>, next: Option<&Arc<Ensemble>>) {
         self.shared.book.set(active, next);
     }
 
-    /// The own server line is this one now: the election port is bound where it says, and closed where it said
-    /// before. Connections that stand are not touched. Returns at once; a port that cannot be bound is logged, and
-    /// the ones of before stay.
+    /// Moves the election port to the addresses in this member's new server line. Established connections
+    /// stay open.
+    ///
+    /// This returns immediately and does the work in the background. If the new addresses cannot be bound, an
+    /// error is logged and the old ones stay in use.
     pub fn move_to(&self, own: &Member) {
         self.shared.book.moved(own_addresses(own));
         let config = &self.shared.config;
@@ -152,26 +156,29 @@ impl ElectionNetwork {
         self.shared.acceptor.spawn(accept::move_to(Arc::clone(&self.shared), listen));
     }
 
-    /// Tells a member something, as soon as there is a connection to it; one is made if there is none.
+    /// Queues a notification for a member, and connects to the member if necessary. It replaces any earlier
+    /// notification that has not been sent yet.
     pub fn send(&self, to: ServerId, note: &Notification) {
         let frame = framed(|body| note.encode(body));
         self.shared.peers.post(to, |channel| channel.post(frame, note.state));
         dial::begin_if_needed(&self.shared, to);
     }
 
-    /// Sends a heartbeat. It replaces no notification, and only the member with the larger id connects for it.
+    /// Queues a heartbeat for a member, without replacing a queued notification. If there is no connection,
+    /// one is opened only if this member has the larger id.
     pub fn send_heartbeat(&self, to: ServerId, heartbeat: &Heartbeat) {
         let frame = framed(|body| heartbeat.encode(body));
         self.shared.peers.post(to, |channel| channel.post_heartbeat(frame));
         dial::begin_if_needed(&self.shared, to);
     }
 
-    /// Members that there is a connection to.
+    /// Returns the members to which there is currently a connection.
     pub fn connected(&self) -> Vec<ServerId> {
         self.shared.peers.connected()
     }
 }
 
+/// Returns a length-prefixed frame whose body is written by `body`.
 fn framed(body: impl FnOnce(&mut Vec<u8>)) -> Bytes {
     let mut frame = Vec::new();
     Writer::new(&mut frame).framed(body);

@@ -1,9 +1,9 @@
-//! Notifications over one connection, both ways.
+//! Sends and receives notifications and heartbeats on an established election connection.
 //!
 //! # Invariants
 //!
-//! * A length is judged before its bytes are awaited.
-//! * Who floods is read slowly; who does not read is given up.
+//! * A message's length is validated before its body is read.
+//! * Incoming messages are rate limited. A peer that stops reading is disconnected.
 
 use std::io;
 use std::net::SocketAddr;
@@ -25,10 +25,11 @@ use crate::net::peering::{Conn, ended};
 use crate::peer::{BadPacket, Heartbeat, Notification};
 use crate::types::ServerId;
 
-/// Why a connection ended.
+/// The reason why an election connection ended.
 enum Ended {
     Io(io::Error),
     Bad(BadPacket),
+    /// A write did not complete within `ELECTION_WRITE_MS`.
     Stalled,
     /// The first message did not arrive in time.
     Silent,
@@ -40,7 +41,10 @@ impl From<io::Error> for Ended {
     }
 }
 
-/// Small messages leave at once; what is not acknowledged for long means that the host is gone.
+/// Configures the socket of an election connection.
+///
+/// `TCP_NODELAY` sends small messages immediately. `TCP_USER_TIMEOUT` detects a dead host by closing the
+/// connection when sent data stays unacknowledged for too long.
 pub fn socket_options(stream: &TcpStream, config: &ElectionConfig) {
     let _ = stream.set_nodelay(true);
     let millis = u32::try_from(ELECTION_WRITE_MS).unwrap_or(u32::MAX);
@@ -50,28 +54,32 @@ pub fn socket_options(stream: &TcpStream, config: &ElectionConfig) {
     }
 }
 
-/// Registers a connection and runs it. It is closed if the member sends nothing within `patience`.
+/// Registers a connection as the current one for `peer` and spawns its task. If `patience` is set, the
+/// connection is closed unless the peer's first message arrives within that time.
 pub fn begin(shared: &Arc<Shared>, peer: ServerId, conn: Conn, at: SocketAddr, patience: Option<Duration>) {
     let registered = shared.peers.connect(peer, at);
     if let Some(before) = registered.instead_of
         && before.ip() != at.ip()
     {
-        warn!(%peer, %before, now = %at, "election: this member calls from another address; if both are alive, two servers have the same myid");
+        warn!(%peer, %before, now = %at, "election: this peer has connected from a different address than before; if servers are \
+             running at both addresses, they have the same myid");
     }
     debug!(%peer, %at, "election: connected");
     let me = Arc::clone(shared);
     let number = registered.number;
     let task = shared.acceptor.spawn(async move {
         let why = run(&me, peer, conn, &registered.wake, number, patience).await;
+        // A connection that was replaced by a newer one does not mean that the peer is lost.
         if !me.peers.ended(peer, number) {
             return;
         }
         match why {
-            Ended::Io(e) => info!(%peer, "election: no connection to this member any more: {}", ended(&e)),
+            Ended::Io(e) => info!(%peer, "election: lost the connection to this peer: {}", ended(&e)),
             Ended::Bad(bad) => me.acceptor.complaints.garbage(at, &bad),
-            Ended::Stalled => warn!(%peer, "election: this member does not read; its connection is closed"),
+            Ended::Stalled => warn!(%peer, "election: closed the connection to this peer because it is not reading messages"),
             Ended::Silent => {
-                warn!(%peer, "election: {at} accepted a connection but sent nothing; this member's other addresses are tried first");
+                warn!(%peer, "election: {at} accepted a connection but sent nothing; this peer's other addresses \
+                     will be tried first");
             }
         }
         me.tell(ElectionEvent::PeerLost(peer));
@@ -79,6 +87,7 @@ pub fn begin(shared: &Arc<Shared>, peer: ServerId, conn: Conn, at: SocketAddr, p
     shared.peers.runs(peer, number, task);
 }
 
+/// Sends queued messages and reports received ones until the connection ends.
 async fn run(
     shared: &Shared,
     peer: ServerId,
@@ -102,7 +111,9 @@ async fn run(
             match take(&mut conn, peer) {
                 Ok(Some(event)) => {
                     if !std::mem::replace(&mut is_heard, true) {
-                        // On a connection that the member has made, this answers the request for a call-back.
+                        // The peer is responsive, so the address that was last dialled is not silent. This
+                        // also holds if the peer opened this connection, because it did so in response to a
+                        // call-back request.
                         shared.peers.history(peer).answered();
                     }
                     event.into_iter().for_each(|event| shared.tell(event));
@@ -120,7 +131,8 @@ async fn run(
     }
 }
 
-/// Takes one message from the buffer: `None`: there is none yet; `Some(None)`: one that is ignored.
+/// Removes one message from the read buffer and decodes it. Returns `None` if no complete message is
+/// buffered, and `Some(None)` for a message that is to be ignored.
 fn take(conn: &mut Conn, from: ServerId) -> Result<Option<Option<ElectionEvent>>, BadPacket> {
     let Some(length) = conn.inbox.first_chunk::<4>().map(|b| i32::from_be_bytes(*b)) else { return Ok(None) };
     let bound = |n: &usize| (1..=PEER_NOTIFICATION_BYTES).contains(n);
@@ -138,7 +150,7 @@ fn take(conn: &mut Conn, from: ServerId) -> Result<Option<Option<ElectionEvent>>
     }))
 }
 
-/// How fast notifications are taken: an election needs few.
+/// A token bucket that limits how fast a peer's messages are processed. An election needs only a few.
 struct Pace {
     left: f64,
     at: Instant,
@@ -149,7 +161,7 @@ impl Pace {
         Pace { left: ELECTION_NOTES_BURST, at: Instant::now() }
     }
 
-    /// Counts one, and waits if there were too many.
+    /// Takes a token for one message, and sleeps if the bucket is overdrawn.
     async fn wait(&mut self) {
         let now = Instant::now();
         let back = now.duration_since(self.at).as_secs_f64() * ELECTION_NOTES_PER_SECOND;

@@ -1,9 +1,10 @@
-//! The [`Channel`] of each member, shared between tasks, with the tasks that serve it.
+//! The election network's state for each peer: its [`Channel`], its current connection and its dial task.
 //!
 //! # Invariants
 //!
-//! * A member has at most one connection. A new one replaces the old one, over which nothing more is sent.
-//! * Members outside of the configuration are bounded in number.
+//! * A peer has at most one connection. A new connection replaces the old one, and nothing more is sent on
+//!   the old one.
+//! * The number of peers that are not in the configuration is limited.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,9 +24,10 @@ use crate::peer::ElectionAddress;
 use crate::types::ServerId;
 use crate::zab::dialling::{Channel, DialStep, Incoming};
 
-/// A connection in use.
+/// The current connection to a peer.
 #[derive(Debug)]
 struct Live {
+    /// Distinguishes this connection from earlier and later ones to the same peer.
     number: u64,
     from: SocketAddr,
     wake: Arc<Notify>,
@@ -46,9 +48,9 @@ struct Peer {
     live: Option<Live>,
     /// Whether a task is polling the channel for dials.
     has_dialler: bool,
-    /// Failed dials since the last connection.
+    /// The number of failed dials since the last successful connection.
     failures: u32,
-    /// The addresses in the member's last introduction.
+    /// The addresses that the peer announced in its last initial message.
     announced: Vec<ElectionAddress>,
     history: Arc<AddressHistory>,
 }
@@ -59,7 +61,7 @@ impl Peer {
     }
 }
 
-/// All members.
+/// The state of all peers, shared between the tasks of the election network.
 #[derive(Debug)]
 pub struct Peers {
     me: ServerId,
@@ -73,6 +75,7 @@ pub struct Peers {
 #[derive(Debug, Default)]
 struct State {
     peers: BTreeMap<ServerId, Peer>,
+    /// The number of connections registered so far, used to number the next one.
     connections: u64,
 }
 
@@ -82,17 +85,17 @@ pub struct Registered {
     pub number: u64,
     /// Notified when there is something to send.
     pub wake: Arc<Notify>,
-    /// The remote address of the connection that it replaces.
+    /// The remote address of the connection that this one replaces, if any.
     pub instead_of: Option<SocketAddr>,
 }
 
 impl Peers {
-    /// `first_pause` follows the first failed dial of a member.
+    /// Creates an empty table. `first_pause` is the delay after the first failed dial of a peer.
     pub fn new(me: ServerId, first_pause: Duration) -> Peers {
         Peers { me, first_pause, clock: Clock::start(), all: Mutex::default(), contact: Notify::new() }
     }
 
-    /// The clock of the times in a [`DialStep`].
+    /// Returns the clock that the times in a [`DialStep`] refer to.
     pub fn clock(&self) -> Clock {
         self.clock
     }
@@ -127,10 +130,12 @@ impl Peers {
         self.with(to, |peer| peer.channel.is_dialling() && !std::mem::replace(&mut peer.has_dialler, true))
     }
 
+    /// Returns the next step for the task that dials `to`.
     pub fn poll_dial(&self, to: ServerId) -> DialStep {
         self.with(to, |peer| {
             let step = peer.channel.poll(self.clock.now());
-            // The task retires under the lock, so that the next message starts a new one.
+            // Clear the flag under the same lock as the poll, so that a message queued after `Idle` starts a
+            // new task.
             peer.has_dialler = step != DialStep::Idle;
             step
         })
@@ -166,7 +171,8 @@ impl Peers {
         })
     }
 
-    /// Decides about a connection that a member has made. A call-back closes the connection in use.
+    /// Decides whether to keep an incoming connection or to call the peer back. A call-back also closes the
+    /// current connection, because the peer would not ask for one if that connection still worked.
     pub fn incoming(&self, from: ServerId) -> Incoming {
         self.with(from, |peer| {
             let incoming = peer.channel.incoming();
@@ -180,24 +186,24 @@ impl Peers {
         })
     }
 
-    /// The members that have a connection.
+    /// Returns the peers that currently have a connection.
     pub fn connected(&self) -> Vec<ServerId> {
         let all = self.all.lock();
         all.peers.iter().filter(|(_, peer)| peer.live.is_some()).map(|(id, _)| *id).collect()
     }
 
-    /// The addresses in a member's last introduction.
+    /// Returns the addresses that a peer announced in its last initial message.
     pub fn announced(&self, of: ServerId) -> Vec<ElectionAddress> {
         self.all.lock().peers.get(&of).map(|peer| peer.announced.clone()).unwrap_or_default()
     }
 
-    /// The history of the addresses of a member's election port.
+    /// Returns the record of which of a peer's election addresses have been silent.
     pub fn history(&self, of: ServerId) -> Arc<AddressHistory> {
         self.with(of, |peer| Arc::clone(&peer.history))
     }
 
-    /// Records a member's addresses. Returns false if it is not `known` to any configuration, and there are too many such
-    /// members.
+    /// Records the addresses that a peer has announced. Returns false if the peer is not in any configuration
+    /// (according to `known`) and the limit on such peers is reached.
     pub fn announce(
         &self,
         of: ServerId,
@@ -206,7 +212,7 @@ impl Peers {
     ) -> bool {
         let mut all = self.all.lock();
         if !all.peers.contains_key(&of) && !known(of) {
-            // Idle ones make room.
+            // Make room by forgetting unknown peers that are neither connected nor being dialled.
             all.peers.retain(|id, peer| {
                 known(*id) || peer.live.is_some() || peer.has_dialler || peer.channel.is_dialling()
             });
@@ -246,7 +252,8 @@ impl Peers {
         }
     }
 
-    /// A connection has ended by itself. Returns true if it was the one in use.
+    /// Records that a connection's task has ended. Returns true if it was still the peer's current
+    /// connection.
     pub fn ended(&self, from: ServerId, number: u64) -> bool {
         let mut all = self.all.lock();
         let Some(peer) = all.peers.get_mut(&from).filter(|peer| peer.uses(number)) else { return false };
@@ -255,7 +262,8 @@ impl Peers {
         true
     }
 
-    /// Takes the next message for a connection, if it is still the one in use.
+    /// Takes the next message to send on connection `number`, provided that it is still the peer's current
+    /// connection.
     pub fn next(&self, to: ServerId, number: u64) -> Option<Bytes> {
         self.all.lock().peers.get_mut(&to).filter(|peer| peer.uses(number))?.channel.next_frame()
     }

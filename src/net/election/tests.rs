@@ -1,4 +1,4 @@
-//! Meshes on loopback, between each other and against hand-made callers.
+//! Tests of the election network on loopback, with real members and with peers simulated on raw sockets.
 
 use super::*;
 use crate::config::quorum::{Member, MemberAddress, MemberKind};
@@ -62,7 +62,7 @@ impl Node {
         Node { network, events, port }
     }
 
-    /// The next notification; losses in between are left out.
+    /// Returns the sender and election epoch of the next notification, skipping other events.
     async fn heard(&mut self) -> (i64, i64) {
         loop {
             match timeout(LIMIT, self.events.recv()).await.expect("in time").expect("an event") {
@@ -87,7 +87,7 @@ fn note(round: i64) -> Notification {
     Notification { state, leader: ServerId(1), zxid: Zxid(7), election_epoch: round, peer_epoch: 0, config }
 }
 
-/// Calls as a server of this id and port.
+/// Connects to `node` and sends an initial message with server id `id` and election port `own`.
 async fn call(node: &Node, id: i64, own: u16) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", node.port)).await.unwrap();
     let addresses = vec![ElectionAddress { host: "127.0.0.1".to_owned(), port: own }];
@@ -111,7 +111,7 @@ async fn hear(stream: &mut TcpStream) -> Notification {
     Notification::decode(&body).unwrap().unwrap()
 }
 
-/// The other end closes without a further byte.
+/// Asserts that the other end closes the connection without sending anything more.
 async fn closed(mut stream: TcpStream) {
     let mut rest = Vec::new();
     let _ = timeout(LIMIT, stream.read_to_end(&mut rest)).await.expect("in time");
@@ -128,7 +128,8 @@ async fn members_hear_each_other_whoever_begins() {
         for i in 0..nodes.len() {
             let mut senders = BTreeSet::new();
             while senders.len() < 2 {
-                // An election repeats its notifications too: one may go down with a connection that is replaced.
+                // Resend, as a real election does: a notification can be lost when its connection is
+                // replaced.
                 let Ok((from, heard)) = timeout(Duration::from_secs(1), nodes[i].heard()).await else {
                     assert!(tokio::time::Instant::now() < until, "in time");
                     tell_all(&nodes, round);
@@ -143,7 +144,7 @@ async fn members_hear_each_other_whoever_begins() {
     }
 }
 
-/// A pause that outlasts every wait of a test.
+/// Sets a redial delay that is longer than any timeout in these tests.
 fn endless_pause(config: &mut ElectionConfig) {
     config.redial = 100 * LIMIT;
 }
@@ -256,11 +257,11 @@ async fn whoever_is_no_member_harms_its_own_connection_alone() {
     raw((-65534i64).to_be_bytes().to_vec()).await;
     raw([&(-65536i64).to_be_bytes()[..], &2i64.to_be_bytes(), &i32::MAX.to_be_bytes()].concat()).await;
     raw([&(-65536i64).to_be_bytes()[..], &2i64.to_be_bytes(), &3i32.to_be_bytes(), b"abc"].concat()).await;
-    // Our own id, the id of nobody, and an observer's that has none.
+    // This member's own id, a negative id, and the wildcard id of old observers.
     for id in [1, -5, i64::MAX] {
         closed(call(&node, id, 1).await).await;
     }
-    // A member that says something that no member says.
+    // A valid member that sends an invalid message length.
     for bytes in [i32::MAX.to_be_bytes(), 0i32.to_be_bytes(), (-1i32).to_be_bytes()] {
         let mut stream = call(&node, 2, 1).await;
         stream.write_all(&bytes).await.unwrap();
@@ -271,13 +272,13 @@ async fn whoever_is_no_member_harms_its_own_connection_alone() {
     cut.write_all(&[&30i32.to_be_bytes()[..], &[0; 30]].concat()).await.unwrap();
     closed(cut).await;
     node.lost(2).await;
-    // What Java ignores is ignored.
+    // A message that ZooKeeper ignores as too short is ignored here too.
     let mut short = call(&node, 2, 1).await;
     short.write_all(&[&3i32.to_be_bytes()[..], &[0; 3]].concat()).await.unwrap();
     say(&mut short, &note(9)).await;
     assert_eq!(node.heard().await, (2, 9));
     say(&mut good, &note(2)).await;
-    assert_eq!(node.heard().await, (3, 2), "the member in between was not disturbed");
+    assert_eq!(node.heard().await, (3, 2), "the connection of member 3 was not affected");
 }
 
 #[tokio::test]
@@ -304,7 +305,7 @@ async fn a_silent_caller_is_closed_in_time_and_others_come_in_meanwhile() {
     assert_eq!(node.heard().await, (2, 1));
     closed(silent).await;
     say(&mut good, &note(2)).await;
-    assert_eq!(node.heard().await, (2, 2), "whoever has said who it is may be silent");
+    assert_eq!(node.heard().await, (2, 2), "the handshake timeout does not apply to a peer that has identified itself");
 }
 
 #[tokio::test]
@@ -366,13 +367,13 @@ async fn the_election_port_moves_with_the_server_line_and_stays_where_it_cannot(
         }
     })
     .await
-    .expect("the port of before is closed");
+    .expect("the old port is closed");
     say(&mut good, &note(2)).await;
-    assert_eq!(node.heard().await, (2, 2), "a connection that stood stands");
+    assert_eq!(node.heard().await, (2, 2), "an established connection stays open");
     let mut second = call(&node, 2, 1).await;
     say(&mut second, &note(3)).await;
     assert_eq!(node.heard().await, (2, 3));
-    // Somebody else is there: nothing moves.
+    // If the new port is in use, the listener stays on the current one.
     let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let there = PeerAddress {
         host: Some("127.0.0.1".to_owned()),

@@ -1,10 +1,14 @@
-//! One HTTP connection: requests become [`HttpRequest`], replies become bytes, and everything has its time.
+//! Serves one HTTP connection: converts hyper's requests to [`HttpRequest`], calls the handler and sends its
+//! replies.
 //!
 //! # Invariants
 //!
-//! * Answers are made a few at a time; whoever has no turn in time hears 503.
-//! * Large answers wait for their readers in bounded number.
-//! * A connection that runs out of time ends; if it asked nothing yet it hears 408.
+//! * Only a few handler calls run concurrently on each port. A request that waits too long for its turn gets
+//!   status 503.
+//! * The number of large replies held in memory until their clients have read them is limited. Further ones
+//!   are replaced by status 503.
+//! * A connection is closed when its deadline passes. If it has not sent a request by then, it first gets
+//!   status 408.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -36,14 +40,16 @@ use crate::limits::{
 };
 use crate::tls::X509Identity;
 
-/// How long browsers remember that this host speaks HTTPS, as ZooKeeper's admin server says.
+/// The value of the `Strict-Transport-Security` header, the same as in ZooKeeper's admin server.
 const SECURE_FOR: &str = "max-age=86400; includeSubDomains";
 
-/// What the connections of a port share.
+/// The state shared by all connections of one HTTP port.
 pub(super) struct PortContext {
     pub site: Arc<dyn Site>,
     idle: Duration,
+    /// Limits the number of concurrent handler calls.
     turns: Arc<Semaphore>,
+    /// Limits the number of large replies that are being sent.
     large: Arc<Semaphore>,
 }
 
@@ -54,14 +60,15 @@ impl PortContext {
     }
 }
 
-/// Who is at the other end.
+/// The client of a connection.
 struct Caller {
     peer: SocketAddr,
     secure: bool,
     certificate: Option<X509Identity>,
 }
 
-/// Answers the requests of a connection; `tls` holds the identity of a TLS connection.
+/// Serves the requests of one connection. `tls` is `None` for plaintext. For TLS it holds the identity from
+/// the client's certificate, if there is one.
 pub(super) async fn run<S>(
     stream: S,
     peer: SocketAddr,
@@ -80,10 +87,11 @@ pub(super) async fn run<S>(
         })
     };
     let mut builder = http1::Builder::new();
+    // Disable hyper's own header timeout, because `ConnectionDeadline` covers all phases.
     builder.max_buf_size(HTTP_HEAD_BYTES).max_headers(HTTP_HEADERS).header_read_timeout(None);
     let mut connection = builder.serve_connection(TokioIo::new(stream), service);
     let asked = tokio::select! {
-        // What went wrong concerns the client alone, which was told where that is possible.
+        // An error here affects only this client, and hyper has already sent it an error status if possible.
         _ = &mut connection => return,
         asked = pace.over() => asked,
     };
@@ -91,7 +99,7 @@ pub(super) async fn run<S>(
         let mut stream = connection.into_parts().io.into_inner();
         let told = stream
             .write_all(b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
-        // The client may be gone.
+        // Ignore errors, because the client may have disconnected.
         let _ = tokio::time::timeout(Duration::from_millis(HTTP_STALL_MS), told).await;
     }
 }
@@ -113,7 +121,8 @@ async fn answer(
     response
 }
 
-/// The reply to a request; as an error where the site was not asked.
+/// Validates a request and passes it to the handler. `Err` holds an error reply that this module generated in
+/// place of the handler's.
 async fn take(
     request: Request<Incoming>,
     context: &Arc<PortContext>,
@@ -153,9 +162,12 @@ async fn take(
     let Ok(Ok(turn)) = turn else { return Err(busy()) };
     let site = Arc::clone(&context.site);
     let mut work = tokio::task::spawn_blocking(move || {
+        // The permit moves into the closure, so that it stays taken even if the connection closes while the
+        // handler is still running.
         let _turn = turn;
         site.answer(asked)
     });
+    // Feed a streamed body to the handler while it runs. The handler may finish without reading all of it.
     let done = match pump {
         None => work.await,
         Some(pump) => tokio::select! {
@@ -163,51 +175,53 @@ async fn take(
             () = pump => work.await,
         },
     };
-    done.map_err(|_| Reply::text(StatusCode::INTERNAL_SERVER_ERROR, "bug: the answer broke off\n"))
+    done.map_err(|_| Reply::text(StatusCode::INTERNAL_SERVER_ERROR, "bug: the request handler failed unexpectedly\n"))
 }
 
 fn busy() -> Reply {
-    Reply::text(StatusCode::SERVICE_UNAVAILABLE, "too many answers are under way: ask again later\n")
+    Reply::text(StatusCode::SERVICE_UNAVAILABLE, "too many requests are in progress; try again later\n")
         .with(RETRY_AFTER, "1")
 }
 
-/// The next part of a body; `None` at its end.
+/// Returns the next chunk of a request body, or `None` at its end.
 async fn part(incoming: &mut Incoming) -> Option<io::Result<Bytes>> {
     loop {
         let frame = poll_fn(|cx| Pin::new(&mut *incoming).poll_frame(cx)).await?;
         match frame.map(Frame::into_data) {
             Ok(Ok(data)) => return Some(Ok(data)),
-            // Trailers say nothing to anybody here.
+            // Ignore trailers.
             Ok(Err(_)) => {}
             Err(e) => return Some(Err(io::Error::other(e))),
         }
     }
 }
 
-/// A body as one piece.
+/// Reads a request body into memory, subject to the size and time limits.
 async fn whole(mut incoming: Incoming) -> Result<Bytes, Reply> {
     let refuse = |status, text: &str| Err(Reply::text(status, text));
     let announced = incoming.size_hint().lower();
     if announced > HTTP_BODY_BYTES as u64 {
-        return refuse(StatusCode::PAYLOAD_TOO_LARGE, "the body is too long\n");
+        return refuse(StatusCode::PAYLOAD_TOO_LARGE, "the request body is too large\n");
     }
     let read = async {
         let mut body = BytesMut::new();
         while let Some(part) = part(&mut incoming).await {
-            let Ok(part) = part else { return refuse(StatusCode::BAD_REQUEST, "the body broke off\n") };
+            let Ok(part) = part else { return refuse(StatusCode::BAD_REQUEST, "the request body is incomplete or malformed\n") };
             if body.len() + part.len() > HTTP_BODY_BYTES {
-                return refuse(StatusCode::PAYLOAD_TOO_LARGE, "the body is too long\n");
+                return refuse(StatusCode::PAYLOAD_TOO_LARGE, "the request body is too large\n");
             }
             body.extend_from_slice(&part);
         }
         Ok(body.freeze())
     };
     let read = tokio::time::timeout(Duration::from_millis(HTTP_BODY_MS), read).await;
-    read.unwrap_or_else(|_| refuse(StatusCode::REQUEST_TIMEOUT, "the body came too slowly\n"))
+    read.unwrap_or_else(|_| refuse(StatusCode::REQUEST_TIMEOUT, "timed out while reading the request body\n"))
 }
 
-/// Hands a body on as it comes, once it is asked for.
+/// Forwards a streamed request body to the handler, chunk by chunk.
 async fn pump(mut incoming: Incoming, asked: oneshot::Receiver<()>, parts: mpsc::Sender<io::Result<Bytes>>) {
+    // Wait for the handler's first read. Polling the body makes hyper send `100 Continue`, which must not
+    // happen for a request that the handler refuses.
     if asked.await.is_err() {
         return;
     }
@@ -216,7 +230,7 @@ async fn pump(mut incoming: Incoming, asked: oneshot::Receiver<()>, parts: mpsc:
         let next = match next {
             Ok(Some(next)) => next,
             Ok(None) => return,
-            Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "the body came too slowly")),
+            Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "timed out while reading the request body")),
         };
         let broken = next.is_err();
         if parts.send(next).await.is_err() || broken {
@@ -225,6 +239,8 @@ async fn pump(mut incoming: Incoming, asked: oneshot::Receiver<()>, parts: mpsc:
     }
 }
 
+/// Converts a [`Reply`] to a hyper response. A large reply is replaced by status 503 if too many are already
+/// being sent.
 fn respond(reply: Reply, is_head: bool, context: &PortContext, pace: Arc<Pace>) -> Response<Answer> {
     let mut reply = reply;
     let mut large = None;
@@ -252,13 +268,14 @@ fn respond(reply: Reply, is_head: bool, context: &PortContext, pace: Arc<Pace>) 
     for (name, value) in reply.headers {
         headers.append(name, value);
     }
+    // A reply to HEAD has no body, but reports the length that the body would have.
     if let (true, Some(length)) = (is_head, length) {
         headers.insert(CONTENT_LENGTH, length.into());
     }
     response
 }
 
-/// Reads `from` on a thread of its own, a few chunks ahead of the client.
+/// Reads `from` on a dedicated thread, staying at most a few chunks ahead of the client.
 fn stream(mut from: Box<dyn io::Read + Send>) -> mpsc::Receiver<io::Result<Bytes>> {
     let (parts, received) = mpsc::channel(HTTP_CHUNKS_AHEAD);
     let read = move || {
@@ -276,7 +293,7 @@ fn stream(mut from: Box<dyn io::Read + Send>) -> mpsc::Receiver<io::Result<Bytes
             }
         }
     };
-    // Without a thread nothing comes, and the answer breaks off.
+    // If the thread cannot be started, the sender is dropped and the body ends without any data.
     let _ = std::thread::Builder::new().name("http-stream".to_owned()).spawn(read);
     received
 }
@@ -286,13 +303,13 @@ enum Source {
     Parts(mpsc::Receiver<io::Result<Bytes>>),
 }
 
-/// The body of an answer on its way.
+/// A response body in the form that hyper polls.
 struct Answer {
     source: Source,
-    /// Bytes to come, where that is known.
+    /// The number of bytes still to be sent, if known.
     left: Option<u64>,
     pace: Arc<Pace>,
-    /// Given back when the answer has left.
+    /// The permit for a large reply, released when the body is dropped.
     _large: Option<OwnedSemaphorePermit>,
 }
 
@@ -330,6 +347,7 @@ impl hyper::body::Body for Answer {
 
 impl Drop for Answer {
     fn drop(&mut self) {
+        // hyper drops the body when it has taken the last chunk, so the idle timeout starts here.
         self.pace.answered();
     }
 }

@@ -1,9 +1,7 @@
-//! HTTP ports: bind, accept, TLS.
+//! HTTP ports: binding, accepting connections and TLS handshakes.
 //!
-//! # Invariants
-//!
-//! * Connections beyond the bounds, in all and from one address, are closed at once.
-//! * When the task ends, its connections end.
+//! A connection that exceeds the total or per-address limit is closed immediately. Aborting the accept task
+//! also closes all of the port's connections.
 
 use std::collections::HashMap;
 use std::io;
@@ -24,18 +22,18 @@ use crate::net::sockets::{Listener, Listening};
 use crate::tls::ServerTls;
 use crate::tls::unify::{Speaks, detect_within};
 
-/// What the connections of a port speak.
+/// Whether a port accepts HTTP, HTTPS or both.
 #[derive(Debug, Clone)]
 pub enum HttpWire {
-    /// HTTP.
+    /// HTTP only.
     Plain,
-    /// HTTPS.
+    /// HTTPS only.
     Tls(Arc<ServerTls>),
-    /// Both, told apart by the first byte.
+    /// Both, distinguished by the first byte that the client sends.
     Either(Arc<ServerTls>),
 }
 
-/// A port that is bound.
+/// A bound HTTP port, ready to be passed to [`serve`].
 #[derive(Debug)]
 pub struct HttpListener {
     listener: Listening,
@@ -44,30 +42,31 @@ pub struct HttpListener {
 }
 
 impl HttpListener {
-    /// Binds a port; `idle` is how long a connection may rest between two requests.
+    /// Binds a port. `idle` is the time for which a connection may be idle between two requests.
     ///
     /// # Errors
     ///
-    /// The address cannot be bound.
+    /// Fails if the address cannot be bound.
     pub fn bind(at: &ListenAddress, wire: HttpWire, idle: Duration) -> io::Result<HttpListener> {
         Ok(HttpListener { listener: bind(at)?, wire, idle })
     }
 
-    /// Where it listens.
+    /// Returns the address that the port is bound to.
     ///
     /// # Errors
     ///
-    /// The system does not tell.
+    /// Fails if the operating system cannot report the address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 }
 
-/// Answers the requests of a port by `site` until the task is aborted. Called within a runtime.
+/// Spawns a task that serves the port with the handler `site` until the task is aborted. This must be called
+/// within a tokio runtime.
 ///
 /// # Errors
 ///
-/// The runtime does not take the socket.
+/// Fails if the runtime cannot register the socket.
 pub fn serve(listener: HttpListener, site: Arc<dyn Site>) -> io::Result<JoinHandle<()>> {
     let HttpListener { listener, wire, idle } = listener;
     let listener = listener.register()?;
@@ -75,6 +74,7 @@ pub fn serve(listener: HttpListener, site: Arc<dyn Site>) -> io::Result<JoinHand
 }
 
 async fn accept(mut listener: Listener, wire: HttpWire, context: Arc<PortContext>) {
+    // Dropping the set aborts its tasks, so the connections end together with this task.
     let mut connections = JoinSet::new();
     let limiter = Arc::new(ConnectionLimiter::default());
     loop {
@@ -86,10 +86,10 @@ async fn accept(mut listener: Listener, wire: HttpWire, context: Arc<PortContext
                     Some(permit) => {
                         connections.spawn(greet(stream, peer, wire.clone(), Arc::clone(&context), permit));
                     }
-                    None => debug!(%peer, "an HTTP connection is refused: there are too many"),
+                    None => debug!(%peer, "refused an HTTP connection because the connection limit is reached"),
                 },
                 Err(e) => {
-                    debug!("cannot accept HTTP connections for now: {e}");
+                    debug!("cannot accept HTTP connections at the moment: {e}");
                     tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
                 }
             },
@@ -97,7 +97,7 @@ async fn accept(mut listener: Listener, wire: HttpWire, context: Arc<PortContext
     }
 }
 
-/// Handshake where there is one, then requests.
+/// Performs the TLS handshake if the client uses TLS, then serves the connection's requests.
 async fn greet(
     stream: TcpStream,
     peer: SocketAddr,
@@ -105,7 +105,7 @@ async fn greet(
     context: Arc<PortContext>,
     _permit: Permit,
 ) {
-    // Without it the connection works too.
+    // An error is ignored because the connection also works without this option.
     let _ = stream.set_nodelay(true);
     let tls = match wire {
         HttpWire::Plain => None,
@@ -123,17 +123,17 @@ async fn greet(
     match tls.accept(stream, peer.ip().to_canonical()).await {
         Ok((stream, certificate)) => run(stream, peer, Some(certificate), context).await,
         Err(refusal) => {
-            debug!(%peer, reason = %refusal.reason, "an HTTPS handshake is refused");
+            debug!(%peer, reason = %refusal.reason, "refused an HTTPS handshake");
             context.site.tls_refused(peer, &refusal);
         }
     }
 }
 
-/// Who is connected from where.
+/// Counts the open connections of a port, in total and per client address.
 #[derive(Debug, Default)]
 struct ConnectionLimiter(Mutex<(usize, HashMap<IpAddr, usize>)>);
 
-/// A connection's place, given back when it ends.
+/// Counts one connection against the limits until it is dropped.
 #[derive(Debug)]
 struct Permit {
     limiter: Arc<ConnectionLimiter>,

@@ -1,23 +1,24 @@
-//! The HTTP face: one small HTTP/1.1 server on hyper, for the admin server and the metrics endpoint.
+//! A small HTTP/1.1 server built on hyper, used by the admin server and the metrics endpoint.
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | [`listener`] | ports: bind, accept, TLS |
-//! | `connection` | one connection: requests to [`HttpRequest`], replies to bytes, time |
-//! | [`target`] | paths and queries, decoded and judged |
-//! | [`request`] | a request |
-//! | [`reply`] | an answer |
-//! | `pace` | what a connection may take its time for |
+//! | [`listener`] | binds a port, accepts connections and performs TLS handshakes |
+//! | `connection` | serves the requests of one connection |
+//! | [`target`] | decodes and validates paths and queries |
+//! | [`request`] | the request type |
+//! | [`reply`] | the reply type |
+//! | `pace` | the deadline of a connection |
 //!
-//! A [`Site`] answers. It runs where waiting is allowed, a few answers at a time.
+//! Requests are answered by an [`HttpHandler`], which runs on blocking threads with limited concurrency.
 //!
 //! # Invariants
 //!
-//! * Head, body, connections, answers and every phase's time are bounded ([`crate::limits`]).
-//! * A path has no dot segments, no control characters and nothing that was encoded twice; what
-//!   else came is refused before a site sees it.
-//! * The peer is the socket's: headers that claim another one are never consulted.
-//! * A body that is not wanted is not read.
+//! * Header size, buffered body size, the number of connections, the number of concurrent replies and the
+//!   duration of each phase are all limited (see [`crate::limits`]).
+//! * A path is percent-decoded exactly once. A request whose path has dot segments or control characters is
+//!   rejected before it reaches the handler.
+//! * The peer address is always taken from the socket. Forwarding headers are ignored.
+//! * A streamed request body is read only if the handler asks for it.
 
 mod connection;
 pub mod listener;
@@ -37,36 +38,38 @@ pub use request::{Body, HttpRequest};
 use crate::auth::sasl::Refusal;
 use std::net::SocketAddr;
 
-/// How a request is taken, decided by its method and path alone.
+/// Whether a request and its reply are buffered or streamed. This depends only on the method and the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Taken {
-    /// The body is bounded and read before the request is answered.
+    /// The request body is limited in size and is read completely before the handler is called.
     #[default]
     Whole,
-    /// The body is read by the answer, or the answer itself is long: both may take
-    /// [`HTTP_STREAM_MS`](crate::limits::HTTP_STREAM_MS) as long as they get on.
+    /// The handler reads the request body itself, or the reply is long. The request may take up to
+    /// [`HTTP_STREAM_MS`](crate::limits::HTTP_STREAM_MS) milliseconds, provided that data keeps flowing.
     Streamed,
 }
 
-/// What answers the requests of a port.
+/// Answers the requests that arrive on an HTTP port.
 pub trait Site: Send + Sync + 'static {
-    /// Answers a request. Called on a thread that may wait, a few at a time.
+    /// Answers a request. This runs on a blocking thread, and only a few calls run concurrently.
     fn answer(&self, asked: HttpRequest) -> Reply;
 
-    /// How a request is taken.
+    /// Returns whether a request is buffered or streamed.
     fn taken(&self, _method: &Method, _path: &str) -> Taken {
         Taken::Whole
     }
 
-    /// The answer to a request that needs no waiting and no body, such as a probe's: it is given even when
-    /// all turns are taken. Must not wait.
+    /// Answers a request that needs neither blocking work nor a request body, such as a health probe. Returns
+    /// `None` for all other requests.
+    ///
+    /// This bypasses the concurrency limit, so it works even when the port is busy. It must not block.
     fn at_once(&self, _method: &Method, _path: &str) -> Option<Reply> {
         None
     }
 
-    /// Somebody came without TLS to a port that takes both.
+    /// Reports that a client connected without TLS to a port that accepts both HTTP and HTTPS.
     fn came_plain(&self) {}
 
-    /// A TLS handshake was refused.
+    /// Reports that a TLS handshake was refused.
     fn tls_refused(&self, _peer: SocketAddr, _refusal: &Refusal) {}
 }

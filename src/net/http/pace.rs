@@ -1,8 +1,7 @@
-//! What a connection may take its time for.
+//! The deadline of an HTTP connection.
 //!
-//! # Invariants
-//!
-//! * There is always an end: of the head, of the answer, of the pause between two requests.
+//! A connection always has a deadline. It is reset whenever the connection enters a new phase: waiting for
+//! the first request, handling a request, streaming a reply, or idling between requests.
 
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use crate::limits::{
     HTTP_ANSWER_MS, HTTP_BODY_MS, HTTP_HEAD_MS, HTTP_STALL_MS, HTTP_STREAM_MS, HTTP_TURN_MS,
 };
 
-/// When a connection is given up.
+/// The time at which an HTTP connection is closed unless it makes progress.
 #[derive(Debug)]
 pub(super) struct Pace {
     idle: Duration,
@@ -23,12 +22,12 @@ pub(super) struct Pace {
 #[derive(Debug)]
 struct Now {
     deadline: Instant,
-    /// Was anything asked yet?
+    /// Whether the client has sent a request yet.
     asked: bool,
 }
 
 impl Pace {
-    /// Of a connection that may be idle so long between two requests.
+    /// Starts the timeout for the first request's headers. `idle` is the time allowed between two requests.
     pub fn new(idle: Duration) -> Pace {
         let deadline = Instant::now() + Duration::from_millis(HTTP_HEAD_MS);
         Pace { idle, now: Mutex::new(Now { deadline, asked: false }) }
@@ -39,7 +38,8 @@ impl Pace {
         *now = Now { deadline: Instant::now() + limit, asked: true };
     }
 
-    /// A head was read.
+    /// Starts the timeout for handling a request whose headers have been read. A streamed request gets a much
+    /// longer one.
     pub fn asked(&self, streams: bool) {
         self.until(Duration::from_millis(match streams {
             true => HTTP_STREAM_MS,
@@ -47,21 +47,23 @@ impl Pace {
         }));
     }
 
-    /// A part of a streamed answer was handed over.
+    /// Restarts the stall timeout after a chunk of a streamed reply has been passed to hyper.
     pub fn streams(&self) {
         self.until(Duration::from_millis(HTTP_STALL_MS));
     }
 
-    /// An answer was handed over: the rest of it, and the next head, come within the idle time.
+    /// Starts the idle timeout after a reply has been passed to hyper. Within it, the client must read the
+    /// rest of the reply and send the headers of its next request.
     pub fn answered(&self) {
         self.until(self.idle);
     }
 
-    /// Waits until the time is over; was anything asked before?
+    /// Waits until the deadline has passed, and returns whether the client has sent any request.
     pub async fn over(&self) -> bool {
         loop {
             let deadline = self.now.lock().deadline;
             tokio::time::sleep_until(deadline).await;
+            // The deadline may have been reset during the sleep, so check it again.
             let now = self.now.lock();
             if now.deadline <= Instant::now() {
                 return now.asked;

@@ -1,8 +1,6 @@
-//! An answer.
+//! HTTP replies, as returned by a handler.
 //!
-//! # Invariants
-//!
-//! * No answer is stored by caches or guessed to be of another type.
+//! The constructors add headers that forbid caching and content type sniffing.
 
 use std::fmt;
 use std::io::Read;
@@ -11,24 +9,24 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 
-/// An answer.
+/// An HTTP reply.
 #[derive(Debug)]
 pub struct Reply {
     pub status: StatusCode,
-    /// Headers, beside those of its length.
+    /// The headers, except for those that describe the body's length.
     pub headers: Vec<(HeaderName, HeaderValue)>,
     pub body: ReplyBody,
 }
 
-/// The body of an answer.
+/// The body of an HTTP reply.
 pub enum ReplyBody {
-    /// All of it.
+    /// A body that is held in memory.
     Bytes(Bytes),
-    /// Read as the client takes it, on a thread of its own.
+    /// A body that is read on a dedicated thread, as fast as the client receives it.
     Stream {
-        /// Its bytes, where they are known.
+        /// The length in bytes, if known.
         length: Option<u64>,
-        /// Where it is read from.
+        /// The source of the data.
         from: Box<dyn Read + Send>,
     },
 }
@@ -43,7 +41,7 @@ impl fmt::Debug for ReplyBody {
 }
 
 impl Reply {
-    /// An answer of this type.
+    /// Creates a reply with the given content type.
     pub fn new(status: StatusCode, content_type: &'static str, body: ReplyBody) -> Reply {
         let headers = vec![
             (CONTENT_TYPE, HeaderValue::from_static(content_type)),
@@ -53,21 +51,22 @@ impl Reply {
         Reply { status, headers, body }
     }
 
-    /// Plain text.
+    /// Creates a plain text reply.
     pub fn text(status: StatusCode, text: impl Into<String>) -> Reply {
         Reply::new(status, "text/plain; charset=utf-8", ReplyBody::Bytes(Bytes::from(text.into())))
     }
 
+    /// Creates a JSON reply.
     pub fn json(status: StatusCode, text: impl Into<String>) -> Reply {
         Reply::new(status, "application/json", ReplyBody::Bytes(Bytes::from(text.into())))
     }
 
-    /// A page.
+    /// Creates an HTML reply.
     pub fn html(status: StatusCode, text: impl Into<String>) -> Reply {
         Reply::new(status, "text/html; charset=utf-8", ReplyBody::Bytes(Bytes::from(text.into())))
     }
 
-    /// The same with one more header; a value that cannot stand in a header is left out.
+    /// Adds a header. The header is omitted if `value` is not a valid header value.
     #[must_use]
     pub fn with(mut self, name: HeaderName, value: &str) -> Reply {
         if let Ok(value) = HeaderValue::from_str(value) {

@@ -1,8 +1,7 @@
-//! A request, as a site sees it.
+//! HTTP requests, as passed to a handler.
 //!
-//! # Invariants
-//!
-//! * A streamed body is asked for by the first read: until then its sender was told nothing.
+//! A streamed body is requested from the client only when the handler first reads it. Until then, a client
+//! that sent `Expect: 100-continue` is not told to continue.
 
 use std::io::{self, Read};
 use std::net::SocketAddr;
@@ -17,27 +16,28 @@ use crate::tls::X509Identity;
 #[derive(Debug)]
 pub struct HttpRequest {
     pub method: Method,
-    /// The path, decoded; without dot segments and control characters.
+    /// The percent-decoded path. It has no dot segments or control characters.
     pub path: String,
-    /// The query's names and values, decoded, in order.
+    /// The decoded query parameters, in their original order.
     pub query: Vec<(String, String)>,
     pub headers: HeaderMap,
     pub body: Body,
-    /// Who asks, by the socket.
+    /// The client's address, taken from the socket.
     pub peer: SocketAddr,
-    /// Did it come by TLS?
+    /// Whether the request arrived over TLS.
     pub secure: bool,
-    /// Who the peer is by its certificate, where it showed one.
+    /// The identity from the client's certificate, if it presented one.
     pub certificate: Option<X509Identity>,
 }
 
 impl HttpRequest {
-    /// The first value of this name in the query.
+    /// Returns the value of the first query parameter with this name.
     pub fn parameter(&self, name: &str) -> Option<&str> {
         self.query.iter().find(|(n, _)| n == name).map(|(_, value)| value.as_str())
     }
 
-    /// A header that is there once and is plain text.
+    /// Returns the value of a header, provided that the header appears exactly once and contains only visible
+    /// ASCII characters.
     pub fn header(&self, name: impl AsHeaderName) -> Option<&str> {
         let mut all = self.headers.get_all(name).iter();
         let first = all.next()?;
@@ -52,32 +52,33 @@ pub struct Body {
     rest: Option<Rest>,
 }
 
+/// The part of a streamed body that the handler has not received yet.
 #[derive(Debug)]
 struct Rest {
-    /// Asks for the body, once.
+    /// Tells the connection to start reading the body. The first read uses it up.
     ask: Option<oneshot::Sender<()>>,
     parts: mpsc::Receiver<io::Result<Bytes>>,
 }
 
 impl Body {
-    /// A body that is there.
+    /// Creates a body that is already in memory.
     pub fn whole(bytes: Bytes) -> Body {
         Body { ready: bytes, rest: None }
     }
 
-    /// A body that comes in parts, once it is asked for.
+    /// Creates a body whose chunks arrive on `parts` after a signal has been sent on `ask`.
     pub(super) fn streamed(ask: oneshot::Sender<()>, parts: mpsc::Receiver<io::Result<Bytes>>) -> Body {
         Body { ready: Bytes::new(), rest: Some(Rest { ask: Some(ask), parts }) }
     }
 }
 
 impl Read for Body {
-    /// Waits for the next part of a streamed body.
+    /// Reads from the body. For a streamed body, this blocks until the next chunk arrives.
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.ready.is_empty() {
             let Some(rest) = &mut self.rest else { return Ok(0) };
             if let Some(ask) = rest.ask.take() {
-                // Nobody listens when the client is gone; the parts say so.
+                // Sending fails if the connection has closed. In that case `parts` is closed too.
                 let _ = ask.send(());
             }
             match rest.parts.blocking_recv() {

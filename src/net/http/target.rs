@@ -1,39 +1,39 @@
-//! What is asked for: path and query, percent-decoded once and judged.
+//! Decodes and validates the request target, which consists of the path and the query.
 //!
 //! # Invariants
 //!
-//! * A path begins with `/`, has no `.` and `..` segments, no control characters, no backslash, and no
-//!   slash that was encoded.
-//! * Decoding never fails half way: a request is taken whole or refused.
+//! * A decoded path starts with `/`. It has no `.` or `..` segments, control characters, backslashes or
+//!   percent-encoded slashes.
+//! * The target is percent-decoded exactly once. If any part of it is invalid, the whole request is rejected.
 
 use crate::limits::HTTP_PARAMETERS;
 
-/// Path and query of a request.
+/// The decoded path and query of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
-    /// Decoded.
     pub path: String,
-    /// Names and values, decoded, in order.
+    /// The query parameters, in their original order.
     pub query: Vec<(String, String)>,
 }
 
-/// Reads path and query as they stand in a request.
+/// Decodes and validates the raw path and query of a request.
 ///
 /// # Errors
 ///
-/// What is wrong, for the client.
+/// Returns a message for the client that describes what is invalid.
 pub fn read(path: &str, query: Option<&str>) -> Result<Target, &'static str> {
     if !path.starts_with('/') {
-        return Err("the request must name a path");
+        return Err("the request path must start with a slash");
     }
     let mut segments = Vec::new();
+    // Split before decoding, so that an encoded slash can be recognized and rejected.
     for raw in path.split('/').skip(1) {
         let segment = decode(raw, false)?;
         if segment == "." || segment == ".." {
-            return Err("the path has dot segments");
+            return Err("the path must not contain . or .. segments");
         }
         if segment.contains(['/', '\\']) || segment.chars().any(char::is_control) {
-            return Err("the path has characters that are not allowed in it");
+            return Err("the path contains characters that are not allowed");
         }
         segments.push(segment);
     }
@@ -42,7 +42,7 @@ pub fn read(path: &str, query: Option<&str>) -> Result<Target, &'static str> {
     Ok(Target { path, query })
 }
 
-/// `name=value&name=value`.
+/// Parses a query of the form `name=value&name=value`.
 fn parameters(query: &str) -> Result<Vec<(String, String)>, &'static str> {
     let parts = query.split('&').filter(|part| !part.is_empty());
     let mut read = Vec::new();
@@ -56,7 +56,7 @@ fn parameters(query: &str) -> Result<Vec<(String, String)>, &'static str> {
     Ok(read)
 }
 
-/// Decodes `%XX`, and in forms `+`.
+/// Decodes `%XX` escapes. If `form` is set, `+` is also decoded as a space.
 fn decode(text: &str, form: bool) -> Result<String, &'static str> {
     const ESCAPE: &str = "a percent sign is not followed by two hexadecimal digits";
     let digit = |byte: Option<u8>| byte.and_then(|b| char::from(b).to_digit(16)).ok_or(ESCAPE);
@@ -72,9 +72,9 @@ fn decode(text: &str, form: bool) -> Result<String, &'static str> {
             byte => byte,
         });
     }
-    let decoded = String::from_utf8(decoded).map_err(|_| "the request is not UTF-8")?;
+    let decoded = String::from_utf8(decoded).map_err(|_| "the path or query is not valid UTF-8")?;
     if decoded.contains('\0') {
-        return Err("the request has a zero byte");
+        return Err("the path or query contains a NUL byte");
     }
     Ok(decoded)
 }

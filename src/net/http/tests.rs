@@ -1,4 +1,4 @@
-//! The HTTP face over real sockets.
+//! Tests of the HTTP server over real sockets.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -11,7 +11,7 @@ use crate::config::settings::IpStack;
 use crate::limits::{HTTP_BODY_BYTES, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_BYTES};
 use crate::net::ListenAddress;
 
-/// Echoes; counts how often it was asked.
+/// A handler that describes each request in its reply and counts its calls.
 #[derive(Default)]
 struct Echo(AtomicUsize);
 
@@ -148,7 +148,7 @@ fn bodies_are_whole_or_streamed_and_unwanted_ones_are_not_read() {
     broken.shutdown(Shutdown::Write).expect("half closed");
     let mut all = String::new();
     let _ = broken.read_to_string(&mut all);
-    assert!(!all.contains("3 true"), "a body that broke off is no body: {all}");
+    assert!(!all.contains("3 true"), "a truncated body must not be treated as complete: {all}");
     let mut expecting = port.connect();
     expecting
         .write_all(
@@ -157,7 +157,7 @@ fn bodies_are_whole_or_streamed_and_unwanted_ones_are_not_read() {
         .expect("sent");
     let mut answer = [0; 12];
     expecting.read_exact(&mut answer).expect("an answer");
-    assert_eq!(&answer, b"HTTP/1.1 401", "not 100: nobody wants the body");
+    assert_eq!(&answer, b"HTTP/1.1 401", "no 100 Continue, because the handler does not read the body");
 }
 
 #[test]
@@ -176,9 +176,9 @@ fn one_address_cannot_take_every_connection_and_gives_its_places_back() {
         stream.write_all(b"GET /livez HTTP/1.1\r\nhost: x\r\n\r\n").expect("sent");
         stream.read_exact(&mut [0; 15]).expect("an answer");
     }
-    assert_eq!(port.get("/livez"), "", "one more is closed");
+    assert_eq!(port.get("/livez"), "", "a connection over the limit is closed");
     drop(held);
     let again = (0..1000).find(|_| !port.get("/livez").is_empty());
     assert!(again.is_some());
-    assert_eq!(port.site.0.load(Ordering::SeqCst), 0, "probes need no turn");
+    assert_eq!(port.site.0.load(Ordering::SeqCst), 0, "probes bypass the blocking handler");
 }

@@ -1,11 +1,13 @@
-//! A port for servers: who comes in, what is logged of whoever does not, and the tasks behind.
+//! Accepts connections from other servers and runs all tasks that belong to an election or quorum port.
+//!
+//! The tasks run on a dedicated runtime, so that client load cannot delay traffic between members. If the
+//! process runs out of file descriptors or memory, the accept loop pauses instead of spinning.
 //!
 //! # Invariants
 //!
-//! * Nobody is greeted without a place in the handshake_limiter.
-//! * When the process is out of descriptors or memory, accepting pauses; it never spins.
-//! * All tasks end with [`PeerAcceptor::end`]; those of one socket when its [`AbortHandle`] is used.
-//! * All of it runs on threads of its own: clients cannot keep members waiting.
+//! * Every handshake holds a permit from the [`HandshakeLimiter`].
+//! * [`PeerAcceptor::shutdown`] stops all tasks. The [`AbortHandle`] returned by [`PeerAcceptor::open`] stops
+//!   only the accept loop of that socket.
 
 use std::future::Future;
 use std::io;
@@ -24,9 +26,9 @@ use super::runtime::PeerRuntime;
 use crate::limits::ACCEPT_PAUSE_MS;
 use crate::net::sockets::Listener;
 
-/// The acceptor of one port, wherever it is bound.
+/// Accepts the connections of one port, on all addresses that the port is bound to.
 pub struct PeerAcceptor {
-    /// Says why connections are refused.
+    /// Logs why connections are refused or closed.
     pub complaints: Complaints,
     port: &'static str,
     handshake_limiter: Arc<HandshakeLimiter>,
@@ -34,11 +36,12 @@ pub struct PeerAcceptor {
 }
 
 impl PeerAcceptor {
-    /// Of the port of this name, with so many threads.
+    /// Creates an acceptor with `threads` worker threads. `port` is the name used for the threads and in log
+    /// lines.
     ///
     /// # Errors
     ///
-    /// The system gives no thread.
+    /// Fails if the threads cannot be started.
     pub fn new(port: &'static str, threads: usize) -> Result<PeerAcceptor, String> {
         let runtime = PeerRuntime::start(port, threads)?;
         Ok(PeerAcceptor {
@@ -49,16 +52,17 @@ impl PeerAcceptor {
         })
     }
 
-    /// Runs a task until it or everything ends.
+    /// Spawns a task on the port's runtime. It is aborted if the acceptor shuts down first.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         self.runtime.spawn(task)
     }
 
-    /// Opens a socket: whoever connects, and finds a place until it is known, is greeted on a task of its own.
+    /// Starts listening on `socket`. For each connection, the handshake function `greet` runs in a new task.
+    /// If the handshake limit is reached, the connection is closed instead.
     ///
     /// # Errors
     ///
-    /// Another process listens there by now.
+    /// Fails if another process has started listening on the address since it was bound.
     pub fn open<F>(
         self: &Arc<Self>,
         socket: Reserved,
@@ -67,6 +71,7 @@ impl PeerAcceptor {
     where
         F: Future<Output = ()> + Send + 'static,
     {
+        // Register the socket with this port's runtime, not the caller's.
         let _inside = self.runtime.enter();
         let listener = socket.listen()?.register()?;
         let me = Arc::clone(self);
@@ -80,7 +85,7 @@ impl PeerAcceptor {
         loop {
             match listener.accept().await {
                 Ok((stream, from)) => {
-                    // An address of IPv4 as such.
+                    // Convert an IPv4-mapped IPv6 address to plain IPv4.
                     let from = SocketAddr::new(from.ip().to_canonical(), from.port());
                     match self.handshake_limiter.enter(from.ip()) {
                         Ok(place) => {
@@ -94,14 +99,14 @@ impl PeerAcceptor {
                     }
                 }
                 Err(e) => {
-                    debug!(port = self.port, "cannot accept for now: {e}");
+                    debug!(port = self.port, "cannot accept connections at the moment: {e}");
                     tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
                 }
             }
         }
     }
 
-    /// Ends all tasks.
+    /// Aborts all tasks and shuts down the port's runtime.
     pub fn end(&self) {
         self.runtime.end();
     }

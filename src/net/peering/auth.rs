@@ -1,10 +1,13 @@
-//! TLS and SASL between servers: what a connection has to prove before anything of it is acted upon.
+//! TLS and SASL authentication between ensemble members, for both the election and the quorum port.
 //!
 //! # Invariants
 //!
-//! * With `quorum.auth.serverRequireSasl` nobody comes in without a login; without it only those that do not try.
-//! * Who is proven by a principal with a host may speak for the members on that host alone.
-//! * KDC, resolver and keytab are waited for on threads that may block, never on the reactor.
+//! * With `quorum.auth.serverRequireSasl`, every peer must authenticate. Without it, a peer may skip SASL,
+//!   but a peer that attempts it and fails is still refused.
+//! * A peer that is authorized by the host in its principal may use the id of a configured member only if
+//!   that member is on the same host.
+//! * Operations that can block on the KDC, the resolver or the keytab run on blocking threads, never on the
+//!   runtime's worker threads.
 
 use std::io;
 use std::net::IpAddr;
@@ -33,32 +36,34 @@ use crate::tls::Polled;
 use crate::tls::quorum::{PeerStream, QuorumTls};
 use crate::types::ServerId;
 
-/// What is known of the other end.
+/// The result of SASL authentication for a peer that was not refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Who {
-    /// No login is configured here.
+    /// This server does not have quorum SASL enabled.
     Unasked,
-    /// It did not try to log in, and need not.
+    /// The peer did not attempt to authenticate, and authentication is optional.
     Unproven,
-    /// Its full principal, or its user of DIGEST-MD5.
+    /// The peer authenticated with this full Kerberos principal or DIGEST-MD5 user name.
     Proven(String),
-    /// It closed the connection instead of logging in, and need not.
+    /// The peer closed the connection without attempting to authenticate, and authentication is optional.
     Left,
 }
 
-/// Logins of others here.
+/// The server side of quorum SASL, which authenticates incoming connections.
 struct Logins {
     server: SaslServer,
     allowed: Allowed,
     required: bool,
 }
 
-/// What both quorum ports ask for and offer.
+/// The TLS and SASL configuration shared by the election and quorum ports.
 #[derive(Default)]
 pub struct PeerAuth {
     tls: Option<QuorumTls>,
     logins: Option<Logins>,
+    /// This member's own credentials, for outgoing connections.
     learner: Option<Arc<LearnerLogin>>,
+    /// Whether to reload the TLS files when they change (`sslQuorumReloadCertFiles`).
     reload: bool,
 }
 
@@ -74,15 +79,15 @@ fn broken(e: &io::Error) -> Refusal {
 }
 
 fn late() -> Refusal {
-    Refusal::new(Reason::AuthTimeout, format!("the login takes longer than {QUORUM_AUTH_MS} ms"))
+    Refusal::new(Reason::AuthTimeout, format!("authentication did not complete within {QUORUM_AUTH_MS} ms"))
 }
 
 impl PeerAuth {
-    /// Reads keys, trust, keytab and JAAS sections.
+    /// Loads the key store, trust store, keytab and JAAS sections.
     ///
     /// # Errors
     ///
-    /// The file or key at fault with its cure.
+    /// Returns a message that names the faulty file or setting and says how to fix it.
     pub fn new(settings: &Settings) -> Result<PeerAuth, String> {
         let tls = QuorumTls::new(settings).map_err(|e| e.to_string())?.map(|(tls, notices)| {
             notices.iter().for_each(|notice| warn!("quorum tls: {notice}"));
@@ -98,12 +103,14 @@ impl PeerAuth {
         Ok(PeerAuth { tls, logins, learner, reload: settings.quorum.ssl_reload_cert_files })
     }
 
-    /// Last second of the own certificate's validity, Unix time; `None` without TLS.
+    /// Returns the last second in which this member's certificate is valid, as Unix time, or `None` without
+    /// TLS.
     pub fn own_not_after(&self) -> Option<i64> {
         self.tls.as_ref().and_then(QuorumTls::own_not_after)
     }
 
-    /// The ensemble has changed: who may join, and for which hosts certificates are taken.
+    /// Updates the hosts whose principals and certificates are accepted, after a change of the ensemble's
+    /// membership.
     pub fn set_ensembles(&self, active: &Ensemble, next: Option<&Ensemble>) {
         let members = || active.members.values().chain(next.iter().flat_map(|e| e.members.values()));
         let hosts = || members().flat_map(|m| m.addresses.iter().map(|a| a.host.as_str()));
@@ -114,15 +121,15 @@ impl PeerAuth {
         if let Some(tls) = &self.tls
             && let Err(e) = tls.set_hosts(hosts().map(str::to_owned).collect())
         {
-            warn!("quorum tls: {e}; certificates are taken for the hosts of before");
+            warn!("quorum tls: {e}; certificates are still checked against the previous list of hosts");
         }
     }
 
-    /// Encrypts a connection that came from elsewhere, if that is what it speaks.
+    /// Performs the server side of the TLS handshake on an incoming connection, if the connection uses TLS.
     ///
     /// # Errors
     ///
-    /// Why it is refused.
+    /// Returns the reason why the connection is refused.
     pub async fn encrypt_accepted(&self, stream: TcpStream, from: IpAddr) -> Result<Conn, Refusal> {
         match &self.tls {
             Some(tls) => tls.accept(stream, from).await.map(|(stream, _)| Conn::new(stream)),
@@ -130,11 +137,12 @@ impl PeerAuth {
         }
     }
 
-    /// Encrypts a connection to `host`, the host of a server line, if that is configured.
+    /// Performs the client side of the TLS handshake, if TLS is configured. `host` is the peer's host as
+    /// written in its server line.
     ///
     /// # Errors
     ///
-    /// Why the other server is refused, or refuses us.
+    /// Returns the reason why either side refused the other.
     pub async fn encrypt_dialled(&self, stream: TcpStream, host: &str) -> Result<Conn, Refusal> {
         match &self.tls {
             Some(tls) => tls.connect(stream, host).await.map(Conn::new),
@@ -142,33 +150,36 @@ impl PeerAuth {
         }
     }
 
-    /// Lets the other end log in, where logins are configured.
+    /// Authenticates an incoming connection with SASL, if SASL is configured.
     ///
     /// # Errors
     ///
-    /// It is refused; it was told so, as far as the protocol has words for it.
+    /// Returns the reason why the peer is refused. The peer has already been notified, where the protocol
+    /// allows that.
     pub async fn admit(&self, conn: &mut Conn) -> Result<Who, Refusal> {
         let Some(logins) = &self.logins else { return Ok(Who::Unasked) };
         let limit = Duration::from_millis(QUORUM_AUTH_MS);
         timeout(limit, logins.admit(conn)).await.unwrap_or_else(|_| Err(late()))
     }
 
-    /// Logs in at the other end, which is `host` of a server line, where that is configured.
+    /// Authenticates this member to a peer with SASL, if that is configured. `host` is the peer's host as
+    /// written in its server line.
     ///
     /// # Errors
     ///
-    /// There are no usable credentials, it refuses us, or we do not believe it.
+    /// Fails if this member has no usable credentials, if the peer refuses them, or if the peer's own
+    /// response cannot be verified.
     pub async fn log_in(&self, conn: &mut Conn, host: &str) -> Result<(), Refusal> {
         let Some(learner) = &self.learner else { return Ok(()) };
         let limit = Duration::from_millis(QUORUM_AUTH_MS);
         timeout(limit, log_in(Arc::clone(learner), conn, host)).await.unwrap_or_else(|_| Err(late()))
     }
 
-    /// May whoever has proven to be `who` speak for this member?
+    /// Checks that a peer that authenticated as `who` may use the member id `server`.
     ///
     /// # Errors
     ///
-    /// Its principal is for a host that is not the member's.
+    /// Fails if the host in the peer's principal is not one of that member's hosts.
     pub fn speaks_for(
         &self,
         who: &Who,
@@ -177,19 +188,23 @@ impl PeerAuth {
     ) -> Result<(), Refusal> {
         let (Who::Proven(principal), Some(logins)) = (who, &self.logins) else { return Ok(()) };
         let allowed = logins.allowed.load();
+        // If principals are authorized by an explicit list, they are not tied to a host.
         let Some(host) = allowed.host_of(principal) else { return Ok(()) };
         let id = u64::try_from(server.0).ok();
         let mut lines = ensembles.iter().filter_map(|e| e.members.get(&id?)).peekable();
+        // An id that is in no configuration, such as that of a server about to join, has no hosts to compare
+        // with.
         if lines.peek().is_none()
             || lines.any(|m| m.addresses.iter().any(|a| a.host.eq_ignore_ascii_case(host)))
         {
             return Ok(());
         }
-        let text = format!("this principal is for a host that is not one of {server}");
+        let text = format!("the host in this principal is not one of the hosts of {server}");
         Err(Refusal::new(Reason::AuthRefused, text).of(principal))
     }
 
-    /// Looks at keys, trust and revocation lists until the task ends (`sslQuorumReloadCertFiles`).
+    /// Periodically reloads the key store, trust store and revocation lists until the task is aborted.
+    /// Returns immediately unless TLS and `sslQuorumReloadCertFiles` are enabled.
     pub async fn watch(self: Arc<Self>) {
         while self.reload && self.tls.is_some() {
             tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
@@ -200,28 +215,30 @@ impl PeerAuth {
         }
     }
 
-    /// Looks at keys, trust and revocation lists now, and takes over what has changed.
+    /// Checks the key store, trust store and revocation lists now, and reloads any that have changed.
     pub fn look(&self) {
         for side in self.tls.iter().flat_map(QuorumTls::poll) {
             match side {
                 Polled::Unchanged => {}
                 Polled::Reloaded(notices) => {
                     notices.iter().for_each(|notice| warn!("quorum tls: {notice}"));
-                    info!("quorum tls: changed keys or trust are in use for new connections of servers");
+                    info!("quorum tls: reloaded the changed key or trust files; they apply to new \
+                         connections between servers");
                 }
-                Polled::Kept(e) => warn!("{e}; what was in use stays in use"),
+                Polled::Kept(e) => warn!("{e}; the previously loaded keys and certificates remain in use"),
             }
         }
     }
 }
 
 impl Logins {
+    /// Runs the server side of the SASL exchange.
     async fn admit(&self, conn: &mut Conn) -> Result<Who, Refusal> {
         let mut server = Server::new(judge(&self.server), self.required);
         loop {
             let step = match read(conn).await {
                 Ok(Some(packet)) => {
-                    // Keytab and replay cache are files.
+                    // Checking a token can block, because the keytab and the replay cache are files.
                     let done = spawn_blocking(move || {
                         let step = server.packet(&packet);
                         (server, step)
@@ -231,7 +248,10 @@ impl Logins {
                     server = again;
                     step
                 }
+                // The peer skipped SASL and started the regular protocol. Its bytes stay in the read buffer.
                 Ok(None) => server.no_attempt(),
+                // A clean close is not necessarily an error: a member that asks for a call-back on the
+                // election port closes the connection right after its initial message.
                 Err(e) if e.kind() == io::ErrorKind::UnexpectedEof && conn.inbox.is_empty() => {
                     match server.no_attempt() {
                         ServerStep::Enter(..) => return Ok(Who::Left),
@@ -256,7 +276,8 @@ impl Logins {
                 }
                 ServerStep::Close(packet, refusal) => {
                     if let Some(packet) = packet {
-                        // The refusal is what counts; the other end may be gone already.
+                        // Report the refusal even if it cannot be sent, because the peer may have
+                        // disconnected already.
                         let _ = send(conn, &packet).await;
                     }
                     return Err(refusal);
@@ -266,6 +287,8 @@ impl Logins {
     }
 }
 
+/// Runs the client side of the SASL exchange. Each step runs on a blocking thread, because it may contact the
+/// KDC.
 async fn log_in(login: Arc<LearnerLogin>, conn: &mut Conn, host: &str) -> Result<(), Refusal> {
     let lost = |e: tokio::task::JoinError| Refusal::new(Reason::KrbOther, e.to_string());
     let name = host.to_owned();
@@ -281,7 +304,7 @@ async fn log_in(login: Arc<LearnerLogin>, conn: &mut Conn, host: &str) -> Result
             LearnerStep::Send(packet) => send(conn, &packet).await.map_err(|e| broken(&e))?,
         }
         let packet = read(conn).await.map_err(|e| broken(&e))?.ok_or_else(|| {
-            Refusal::new(Reason::SaslSequence, "the server does not take part in the login")
+            Refusal::new(Reason::SaslSequence, "the other server did not respond with SASL authentication")
         })?;
         let done = spawn_blocking(move || {
             let step = learner.packet(&packet)?;
@@ -297,7 +320,8 @@ async fn send(conn: &mut Conn, packet: &AuthPacket) -> io::Result<()> {
     conn.write(&out).await
 }
 
-/// Reads one packet; `None`: what comes is none, and stays in the buffer.
+/// Reads one SASL packet. Returns `None` if the next bytes are not a SASL packet, and leaves them in the read
+/// buffer.
 async fn read(conn: &mut Conn) -> io::Result<Option<AuthPacket>> {
     loop {
         match AuthPacket::decode(&conn.inbox) {
@@ -308,7 +332,7 @@ async fn read(conn: &mut Conn) -> io::Result<Option<AuthPacket>> {
             Ok(Decoded::Wants(_)) => conn.more().await?,
             Err(BadPacket::NotAuth) => return Ok(None),
             Err(BadPacket::Length(n)) => {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a token of {n} bytes")));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, format!("invalid SASL token length of {n} bytes")));
             }
         }
     }

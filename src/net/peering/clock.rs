@@ -1,4 +1,4 @@
-//! The time of the network layer, in the form that the state machines of [`crate::zab::dialling`] take.
+//! Adapts tokio's clock to the time type used by the state machines in [`crate::zab::dialling`].
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ impl Clock {
         Instant(0) + self.start.elapsed()
     }
 
-    /// Sleeps until a time on this clock, or for ever if there is none.
+    /// Sleeps until the given time on this clock, or forever if it is `None`.
     pub async fn sleep_until(self, until: Option<Instant>) {
         match until {
             Some(until) => tokio::time::sleep_until(self.start + Duration::from_nanos(until.0)).await,

@@ -1,8 +1,10 @@
-//! Log lines about connections that are refused: a few a second, each with cause and cure.
+//! Logs why connections on the election and quorum ports were refused or closed.
 //!
 //! # Invariants
 //!
-//! * What a stranger sends is escaped, and cannot fill the log.
+//! * Text that comes from a peer is escaped before it is logged.
+//! * Above the debug level, each port logs only a few lines per second, so that failing connections cannot
+//!   fill the log.
 
 use std::net::SocketAddr;
 
@@ -15,19 +17,21 @@ use crate::os::clock;
 use crate::peer::BadPacket;
 use crate::types::ServerId;
 
-/// Says why connections of one port are refused.
+/// The rate-limited connection log of one port.
 #[derive(Debug)]
 pub struct Complaints {
     port: &'static str,
+    /// The current second on the monotonic clock, and the number of lines requested in it.
     logged: Mutex<(u64, u32)>,
 }
 
 impl Complaints {
-    /// About the port of this name.
+    /// Creates a log whose lines are labelled with the port name `port`.
     pub fn new(port: &'static str) -> Complaints {
         Complaints { port, logged: Mutex::default() }
     }
 
+    /// Counts one line and returns whether the rate limit allows it.
     fn may(&self) -> bool {
         let second = clock::mono().millis() / 1000;
         let mut logged = self.logged.lock();
@@ -38,7 +42,7 @@ impl Complaints {
         logged.1 <= REFUSALS_LOGGED_PER_SECOND
     }
 
-    /// TLS or SASL refused it.
+    /// Logs that a connection failed TLS or SASL authentication, with the cause and the remedy.
     pub fn refused(&self, from: SocketAddr, refusal: &Refusal) {
         if !self.may() {
             return;
@@ -46,39 +50,42 @@ impl Complaints {
         let Refusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
         let (cause, cure, detail) = (reason.cause(), reason.cure(), detail.escape_debug().to_string());
-        warn!(port = self.port, %from, %reason, who, detail, "refused a connection as a server: {cause}; {cure}");
+        warn!(port = self.port, %from, %reason, who, detail, "refused a connection on a port for ensemble members: {cause}; {cure}");
     }
 
-    /// Its bytes are no member's.
+    /// Logs that a connection was closed because it sent data that violates the protocol.
     pub fn garbage(&self, from: SocketAddr, bad: &BadPacket) {
-        let cure = "no server of an ensemble sends this: find out who connects to this port";
+        let cure = "an ensemble member would not send this, so check what is connecting to this port";
         self.closed(from, &format!("{bad}; {cure}"));
     }
 
-    /// It was closed for this reason, which quotes nothing that came unescaped.
+    /// Logs that an incoming connection was closed. The caller must escape any text in `why` that came from
+    /// the peer.
     pub fn closed(&self, from: SocketAddr, why: &str) {
         if self.may() {
-            warn!(port = self.port, %from, "closed a connection, and nothing else: {why}");
+            warn!(port = self.port, %from, "closed an incoming connection (other connections are not affected): {why}");
         }
     }
 
-    /// This end closed the connection to a member. The protocol has no words for why, so the other end's log has not.
+    /// Logs that this server closed its connection to a member. The protocol cannot carry the reason, so it
+    /// appears only in this server's log.
     pub fn hung_up(&self, member: Option<ServerId>, why: &str) {
         if self.may() {
             info!(port = self.port, "closed the connection to {}: {}", named(member), why.escape_debug());
         }
     }
 
-    /// The connection to a member ended otherwise.
+    /// Logs that the connection to a member ended without this server having asked for that.
     pub fn ended(&self, member: Option<ServerId>, why: &str) {
         if self.may() {
             info!(port = self.port, "the connection to {} ended: {}", named(member), why.escape_debug());
         }
     }
 
-    /// It went away by itself before it had said who it is: port scanners and health checks do that.
+    /// Logs that a connection ended during its handshake. Port scanners and health checks cause this
+    /// routinely, so it is logged at debug level.
     pub fn left(&self, from: SocketAddr, why: &str) {
-        debug!(port = self.port, %from, "a connection ended in its handshake: {why}");
+        debug!(port = self.port, %from, "a connection ended during its handshake: {why}");
     }
 }
 

@@ -1,9 +1,10 @@
-//! A connection between servers, and the bytes that were read of it but not yet used.
+//! A connection between two servers, together with its read buffer.
 //!
 //! # Invariants
 //!
-//! * No byte is lost between handshake and protocol: both read from one buffer.
-//! * The buffer grows by what comes, not by what is announced.
+//! * The handshake and the protocol that follows it use the same buffer, so no bytes are lost between the
+//!   two.
+//! * The buffer grows with the bytes that actually arrive, not with the lengths that a peer announces.
 
 use std::io;
 
@@ -13,7 +14,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::limits::READ_BUFFER;
 use crate::tls::quorum::PeerStream;
 
-/// What became of a connection, in words: most of the time the other end has simply gone.
+/// Describes an I/O error for the log. The most common one, an unexpected end of stream, is reported as the
+/// peer closing the connection.
 pub fn ended(e: &io::Error) -> String {
     match e.kind() {
         io::ErrorKind::UnexpectedEof => "the other end closed the connection".to_owned(),
@@ -21,25 +23,26 @@ pub fn ended(e: &io::Error) -> String {
     }
 }
 
-/// A connection.
+/// A plaintext or TLS connection to another server.
 #[derive(Debug)]
 pub struct Conn {
     pub stream: PeerStream,
-    /// What was read and not used.
+    /// Bytes that have been read but not consumed yet.
     pub inbox: BytesMut,
 }
 
 impl Conn {
-    /// Nothing was read yet.
+    /// Wraps a stream, with an empty read buffer.
     pub fn new(stream: PeerStream) -> Conn {
         Conn { stream, inbox: BytesMut::new() }
     }
 
-    /// Reads some more. Nothing is lost when the future is dropped.
+    /// Reads at least one more byte into the read buffer. This is cancel safe.
     ///
     /// # Errors
     ///
-    /// The connection failed or, as [`io::ErrorKind::UnexpectedEof`], was closed.
+    /// Fails if the read fails. If the peer has closed the connection, the error is
+    /// [`io::ErrorKind::UnexpectedEof`].
     pub async fn more(&mut self) -> io::Result<()> {
         if self.inbox.capacity() - self.inbox.len() < READ_BUFFER / 4 {
             self.inbox.reserve(READ_BUFFER);
@@ -50,11 +53,11 @@ impl Conn {
         }
     }
 
-    /// Reads until there are so many bytes.
+    /// Reads until the read buffer holds at least `want` bytes.
     ///
     /// # Errors
     ///
-    /// As [`Conn::more`].
+    /// As for [`PeerConnection::read_more`].
     pub async fn fill(&mut self, want: usize) -> io::Result<()> {
         while self.inbox.len() < want {
             self.more().await?;
@@ -62,11 +65,11 @@ impl Conn {
         Ok(())
     }
 
-    /// Writes all of it, at once.
+    /// Writes all of `bytes` and flushes the stream.
     ///
     /// # Errors
     ///
-    /// The connection failed.
+    /// Fails if the write or the flush fails.
     pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes).await?;
         self.stream.flush().await

@@ -1,8 +1,9 @@
-//! Connects to a member that may have several names, each with several addresses.
+//! Connects to a member that may have several host names, each with several addresses.
 //!
-//! Names are resolved for each dial, so a member that has moved is found. An [`AddressRace`] decides when each name is
-//! resolved and each address is tried. The first connection is used, and the other attempts are cancelled. An address
-//! that the [`AddressHistory`] knows as silent starts late.
+//! Names are resolved on every dial, so that a member is still found after its address has changed. An
+//! [`AddressRace`] decides when each name is resolved and each address is tried. The first connection to
+//! succeed is used, and the other attempts are cancelled. An address that the [`AddressHistory`] records as
+//! silent is tried after a delay.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,9 +23,9 @@ use crate::zab::dialling::{AddressRace, RaceStep};
 #[derive(Debug)]
 pub struct Dialled {
     pub stream: TcpStream,
-    /// The host in the configuration, which the other end must authenticate as.
+    /// The host name from the configuration. The peer must authenticate as this host.
     pub host: String,
-    /// The address that answered.
+    /// The address that accepted the connection.
     pub to: SocketAddr,
     /// Whether the member has another name or address.
     pub has_alternative: bool,
@@ -48,6 +49,7 @@ impl fmt::Display for Unreachable {
 
 impl std::error::Error for Unreachable {}
 
+/// The latest failure of a target. The two `Silent` variants mean that there has been no result yet.
 #[derive(Debug)]
 enum Failure {
     ResolverSilent,
@@ -67,13 +69,13 @@ impl fmt::Display for Failure {
         match self {
             Failure::ResolverSilent => f.write_str("is still being resolved"),
             Failure::Unresolved(e) => write!(f, "cannot be resolved: {e}"),
-            Failure::Silent => f.write_str("does not answer"),
-            Failure::Connect(e) => write!(f, "cannot be connected to: {e}"),
+            Failure::Silent => f.write_str("does not respond"),
+            Failure::Connect(e) => write!(f, "cannot be reached: {e}"),
         }
     }
 }
 
-/// A name that is to be resolved, or one of its addresses.
+/// A host name to resolve or, if `address` is set, one of its addresses to connect to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Target {
     name: ElectionAddress,
@@ -112,18 +114,20 @@ async fn attempt(target: Target) -> (Target, Outcome) {
 }
 
 async fn lookup(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
-    // A literal address must not queue for a thread after lookups that hang.
+    // Handle a literal IP address here, so that it does not wait for a blocking thread while other lookups
+    // hang.
     if let Ok(ip) = host.parse() {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
     spawn_blocking(move || resolve(&host, port)).await?
 }
 
-/// Connects to any address of these names within `limit`. An address that fails is tried again after each of `pauses`.
+/// Connects to any address of `names` within the time `limit`. An address that fails is retried once after
+/// each of the delays in `pauses`.
 ///
 /// # Errors
 ///
-/// Every address has failed or is silent.
+/// Fails if every address has failed or has not responded in time.
 pub async fn connect(
     names: &[ElectionAddress],
     limit: Duration,
@@ -137,7 +141,8 @@ pub async fn connect(
     for name in names {
         let target = Target { name: name.clone(), address: None };
         failures.insert(target.clone(), Failure::ResolverSilent);
-        // Only the addresses of one name have an order of preference, so all names start together.
+        // There is an order of preference among the addresses of one name, but not among names, so all names
+        // start at once.
         race.add([target], clock.now());
     }
     loop {
@@ -150,7 +155,7 @@ pub async fn connect(
             RaceStep::GiveUp => return Err(Unreachable { failures }),
         };
         let (target, outcome) = tokio::select! {
-            // A connection that is ready when the time is up is still used.
+            // Prefer a finished attempt, so that a connection that is ready at the deadline is still used.
             biased;
             Some(Ok(finished)) = attempts.join_next() => finished,
             () = clock.sleep_until(Some(until)) => continue,
@@ -162,6 +167,7 @@ pub async fn connect(
                     stream,
                     host: target.name.host,
                     to,
+                    // `failures` has an entry for every known name or address, including this one.
                     has_alternative: failures.len() > 1,
                 });
             }
@@ -174,12 +180,13 @@ pub async fn connect(
                         race.add([at(address)], clock.now() + delay);
                     }
                 }
-                // The race keeps the start times of the addresses that it has already.
+                // Addresses that were just added with a delay keep their later start time.
                 race.resolved(&target, addresses.iter().map(at), clock.now());
             }
             Outcome::Failed(failure) => {
                 if let Some(address) = target.address {
-                    // An address that accepts no connection cannot win, and holding it back would delay the failure.
+                    // An address that refuses connections cannot win the race, so delaying it next time would
+                    // only delay the report of its failure.
                     history.forget(address);
                 }
                 race.failed(&target, failure.is_refusal(), clock.now());

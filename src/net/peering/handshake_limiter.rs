@@ -1,8 +1,7 @@
-//! Connections that have not said yet who they are.
+//! Limits the number of incoming peer connections that have not completed their handshake.
 //!
-//! # Invariants
-//!
-//! * They are bounded, in all and for each address: whoever connects and is silent keeps nobody else out.
+//! There is a total limit and a lower one for each IP address, so that stalled connections from one address
+//! cannot block other members.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,13 +11,13 @@ use parking_lot::Mutex;
 
 use crate::limits::{PEER_HANDSHAKES, PEER_HANDSHAKES_OF_ONE};
 
-/// The room of one port for such connections.
+/// Counts the handshakes in progress on one port, by IP address.
 #[derive(Debug, Default)]
 pub struct HandshakeLimiter {
     standing: Mutex<BTreeMap<IpAddr, usize>>,
 }
 
-/// A place in a [`HandshakeLimiter`]; given back when it is dropped.
+/// Counts one handshake against a [`HandshakeLimiter`] until it is dropped.
 #[derive(Debug)]
 pub struct Permit {
     handshake_limiter: Arc<HandshakeLimiter>,
@@ -26,19 +25,19 @@ pub struct Permit {
 }
 
 impl HandshakeLimiter {
-    /// Takes a place.
+    /// Acquires a permit for a handshake with the address `from`.
     ///
     /// # Errors
     ///
-    /// There is none, in words for the log.
+    /// Returns a message for the log if a limit is reached.
     pub fn enter(self: &Arc<Self>, from: IpAddr) -> Result<Permit, &'static str> {
         let mut standing = self.standing.lock();
         if standing.values().sum::<usize>() >= PEER_HANDSHAKES {
-            return Err("too many connections are saying who they are");
+            return Err("too many handshakes are in progress");
         }
         let own = standing.entry(from).or_default();
         if *own >= PEER_HANDSHAKES_OF_ONE {
-            return Err("too many connections from its address are saying who they are");
+            return Err("too many handshakes from this address are in progress");
         }
         *own += 1;
         Ok(Permit { handshake_limiter: Arc::clone(self), from })

@@ -1,10 +1,11 @@
-//! Remembers which addresses of a member accepted a connection and then delivered nothing.
+//! Remembers which addresses of a member are *silent*: they accepted a connection but then sent nothing.
 //!
-//! A proxy without a backend completes the TCP handshake, so it can win every race between a member's addresses. Such an
-//! address is tried last in later dials. It is never excluded, because the member itself may have been the silent one.
+//! A proxy without a backend still completes the TCP handshake, so it could win every race between a member's
+//! addresses. A silent address is therefore tried last in later dials. It is never excluded, because the
+//! cause may have been the member itself and not the address.
 //!
-//! A connection counts as silent from the moment it is made until the member is heard from. That covers every way in
-//! which it can end, including the cancellation of its task.
+//! A connection counts as silent from the moment it is established until the member responds. This covers
+//! every way in which the connection can end, including the cancellation of its task.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tracing::info;
 use super::dial::Dialled;
 use crate::limits::{SILENT_ADDRESS_DELAY_MS, SILENT_ADDRESSES};
 
-/// The history of one port of one member.
+/// The silent addresses of one port of one member.
 #[derive(Debug, Default)]
 pub struct AddressHistory {
     state: Mutex<State>,
@@ -25,12 +26,13 @@ pub struct AddressHistory {
 struct State {
     /// The addresses whose last connection delivered nothing, oldest first.
     silent: Vec<SocketAddr>,
-    /// The address of the latest connection, until the member is heard from.
+    /// The address of the latest connection, until the member responds.
     awaited: Option<SocketAddr>,
 }
 
 impl AddressHistory {
-    /// Records a connection that is about to be used.
+    /// Records a new connection. If the member has other addresses, this one counts as silent until
+    /// [`AddressHistory::answered`] is called.
     pub fn connected(&self, dialled: &Dialled) {
         self.forget(dialled.to);
         if dialled.has_alternative {
@@ -47,11 +49,11 @@ impl AddressHistory {
         let previous = state.awaited.replace(address);
         drop(state);
         if let Some(previous) = previous.filter(|previous| *previous != address) {
-            info!("a member has not answered the connection to {previous}; trying its address {address}");
+            info!("a member did not respond on the connection to {previous}; trying its address {address}");
         }
     }
 
-    /// The member has answered the latest connection.
+    /// Records that the member has responded to the latest connection.
     pub fn answered(&self) {
         let mut state = self.state.lock();
         if let Some(address) = state.awaited.take() {
@@ -59,13 +61,16 @@ impl AddressHistory {
         }
     }
 
-    /// Gives an address its usual place in the race again.
+    /// Stops treating an address as silent.
     pub fn forget(&self, address: SocketAddr) {
         self.state.lock().silent.retain(|silent| *silent != address);
     }
 
-    /// How long a silent address waits in a dial that may take `limit`. The most recently silent one waits longest, so
-    /// the addresses take turns if all are silent.
+    /// Returns how long to delay an address in a dial with the time limit `limit`, or `None` if the address
+    /// is not silent.
+    ///
+    /// The address that was silent most recently gets the longest delay, so the addresses take turns if all
+    /// of them are silent.
     pub fn delay(&self, address: SocketAddr, limit: Duration) -> Option<Duration> {
         let state = self.state.lock();
         let rank = state.silent.iter().position(|silent| *silent == address)? + 1;

@@ -1,7 +1,7 @@
-//! The ports for other members: bound at the start, and listening while they are needed.
+//! Binds the ports for other members at startup, so that they can start listening when they are needed.
 //!
-//! As in ZooKeeper, only a leader listens on its quorum port, so a learner that connects to another member is refused at
-//! once. The port is bound all the same, so that a port in use is discovered at the start.
+//! As in ZooKeeper, only a leader listens on its quorum port, so a learner that connects to any other member
+//! is refused immediately. The port is still bound at startup, so that a port conflict is detected early.
 
 use std::fmt;
 use std::io;
@@ -12,10 +12,10 @@ use crate::limits::DEFAULT_LISTEN_BACKLOG;
 use crate::net::sockets::{Listening, Sockets};
 use crate::os::listeners;
 
-/// Where a member listens for other members.
+/// An address on which this member listens for other members.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerAddress {
-    /// A host of its own server line, or `None` for all addresses (`quorumListenOnAllIPs`).
+    /// A host from this member's server line, or `None` for all addresses (`quorumListenOnAllIPs`).
     pub host: Option<String>,
     pub port: u16,
     pub stack: IpStack,
@@ -35,7 +35,8 @@ pub struct Reserved {
 }
 
 impl PeerAddress {
-    /// Where a member listens according to its own server line: on each of its hosts, or `everywhere`.
+    /// Returns the addresses to listen on for the server line `own`: one for each of its hosts, or the
+    /// wildcard address if `everywhere` is set. `port` selects the election or the quorum port.
     pub fn of(
         own: &Member,
         everywhere: bool,
@@ -53,21 +54,21 @@ impl PeerAddress {
         all
     }
 
-    /// Binds every local address of the host.
+    /// Binds every local address of the host, without listening yet.
     ///
     /// # Errors
     ///
-    /// A message with the address, the cause and the remedy.
+    /// Returns a message with the address, the cause and the remedy.
     pub fn reserve(&self) -> Result<Reserved, String> {
         let sockets = Sockets::bind(self.host.as_deref(), self.port, self.stack).map_err(|e| {
             let remedy = match e.kind() {
                 io::ErrorKind::AddrInUse => listeners::cure(self.port, "the server line"),
                 io::ErrorKind::AddrNotAvailable => {
-                    "the host of this server's own server line must be an address of this machine, or set \
-                     quorumListenOnAllIPs=true"
+                    "make sure that the host in this server's server line is an address of this \
+                     machine, or set quorumListenOnAllIPs=true"
                         .to_owned()
                 }
-                _ => "check this server's own server line".to_owned(),
+                _ => "check the server line for this server".to_owned(),
             };
             format!("config: cannot listen on {self}: {e}: {remedy}")
         })?;
@@ -75,13 +76,15 @@ impl PeerAddress {
     }
 }
 
-/// Binds all hosts of a server line. Returns those that are bound, and a message for each of the others.
+/// Binds each address in `listen`. Returns the sockets that were bound, and an error message for each address
+/// that failed.
 pub fn reserve_all(listen: &[PeerAddress]) -> (Vec<Reserved>, Vec<String>) {
     let mut bound: Vec<Reserved> = Vec::new();
     let mut failures = Vec::new();
     for at in listen {
         match at.reserve() {
             Ok(mut reserved) => {
+                // Two host names can resolve to the same IP address, but only one socket can listen on it.
                 for earlier in &bound {
                     reserved.sockets.release_shared_with(&earlier.sockets);
                 }
@@ -94,16 +97,16 @@ pub fn reserve_all(listen: &[PeerAddress]) -> (Vec<Reserved>, Vec<String>) {
 }
 
 impl Reserved {
-    /// The address as it was configured.
+    /// Returns the address as it was configured.
     pub fn at(&self) -> &PeerAddress {
         &self.at
     }
 
-    /// Starts to listen.
+    /// Starts listening.
     ///
     /// # Errors
     ///
-    /// Another process has started to listen there meanwhile.
+    /// Fails if another process has started listening on the address since it was bound.
     pub fn listen(self) -> io::Result<Listening> {
         self.sockets.listen(DEFAULT_LISTEN_BACKLOG)
     }

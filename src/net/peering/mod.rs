@@ -1,22 +1,22 @@
-//! What election and quorum connections have in common: listening, dialling, and who the other end is.
+//! Code shared by election and quorum connections: listening, connecting and authenticating peers.
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | [`auth`] | TLS and SASL between servers, both directions |
-//! | [`conn`] | a connection and what was read of it beyond its handshake |
-//! | [`handshake_limiter`] | bounds of connections that have not said who they are |
-//! | [`acceptor`] | a port: accepting, greeting, and the tasks behind |
-//! | [`dial`] | names to connections: resolved at each dial, each address of a member independently |
-//! | [`history`] | addresses that accepted a connection and delivered nothing |
-//! | [`clock`] | the time for the state machines that decide when to dial |
-//! | [`listen`] | sockets that are bound, and opened when they are wanted |
-//! | [`runtime`] | the threads of a port for members |
-//! | [`complain`] | log lines about strangers, a few a second |
+//! | [`auth`] | TLS and SASL for incoming and outgoing connections |
+//! | [`conn`] | a connection together with its read buffer |
+//! | [`handshake_limiter`] | limits the number of connections that have not identified themselves |
+//! | [`acceptor`] | accepts connections on a port and runs their tasks |
+//! | [`dial`] | resolves a member's host names and connects to one of its addresses |
+//! | [`history`] | remembers addresses that accepted a connection but never responded |
+//! | [`clock`] | supplies the time to the state machines that decide when to dial |
+//! | [`listen`] | binds ports at startup so that they can listen later |
+//! | [`runtime`] | the dedicated threads of the election and quorum ports |
+//! | [`complain`] | rate-limited logging of refused and closed connections |
 //!
 //! # Invariants
 //!
-//! * Nothing that a connection says is acted upon before TLS and SASL, where they are asked for, are done.
-//! * Whatever a connection sends harms that connection alone.
+//! * Nothing that a peer sends is acted upon until the configured TLS and SASL handshakes have completed.
+//! * Invalid input closes only the connection that sent it.
 
 pub mod acceptor;
 pub mod auth;

@@ -1,14 +1,16 @@
-//! The threads of one port for members: a tokio runtime that no client has a task on.
+//! A dedicated tokio runtime for the election or the quorum port.
 //!
-//! Connections between members decide whether there is a quorum. A client whose request takes long keeps a thread of
-//! the clients' runtime busy; here it keeps nobody waiting.
+//! The ensemble keeps its quorum only if messages between members are handled promptly. A slow client request
+//! occupies a thread of the client runtime, so connections between members get threads of their own.
 //!
 //! # Invariants
 //!
-//! * Sockets, handshakes and logins of members run on these threads alone.
-//! * Its threads come before all others of the process where the system allows that (`CAP_SYS_NICE`, `RLIMIT_NICE`).
-//!   Long work on them, files of snapshots and logs, does not ([`step_back`]).
-//! * Whoever ends the runtime does not wait for its tasks: it may be one of its own threads.
+//! * The sockets, handshakes and authentication of connections between members are driven by these threads,
+//!   and no client task runs on them.
+//! * The threads have a higher scheduling priority than the rest of the process, if the system allows it
+//!   (`CAP_SYS_NICE`, `RLIMIT_NICE`). Long-running work on snapshot and log files first calls
+//!   [`restore_normal_priority`].
+//! * Shutting down does not wait for the tasks, because the caller may be one of the runtime's own threads.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -21,25 +23,25 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::limits::{PEER_BLOCKING_THREADS, PEER_PRIORITY};
 
 thread_local! {
-    /// The niceness of all others, where the calling thread comes before them.
+    /// The normal nice value of the process, if this thread's priority has been raised above it.
     static FIRST_OF: Cell<Option<i32>> = const { Cell::new(None) };
 }
 
-/// A runtime, and the tasks on it.
+/// A tokio runtime and the tasks spawned on it.
 #[derive(Debug)]
 pub struct PeerRuntime {
     handle: Handle,
-    /// `None` once it has ended.
+    /// `None` after shutdown.
     runtime: Mutex<Option<Runtime>>,
     tasks: Mutex<JoinSet<()>>,
 }
 
 impl PeerRuntime {
-    /// Starts `threads` threads of this name.
+    /// Starts a runtime with `threads` worker threads named `name`.
     ///
     /// # Errors
     ///
-    /// The system gives no thread.
+    /// Fails if the threads cannot be started.
     pub fn start(name: &'static str, threads: usize) -> Result<PeerRuntime, String> {
         let usual = getpriority_process(None).unwrap_or(0);
         let runtime = Builder::new_multi_thread()
@@ -54,22 +56,25 @@ impl PeerRuntime {
         Ok(PeerRuntime { handle, runtime: Mutex::new(Some(runtime)), tasks: Mutex::default() })
     }
 
-    /// Sockets that are made within are the runtime's.
+    /// Enters the runtime's context, so that sockets created while the guard exists are registered with this
+    /// runtime.
     pub fn enter(&self) -> EnterGuard<'_> {
         self.handle.enter()
     }
 
-    /// Runs a task until it or the runtime ends.
+    /// Spawns a task. It is aborted if the runtime shuts down first.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         let mut tasks = self.tasks.lock();
+        // Remove finished tasks, so that the set does not grow without bound.
         while tasks.try_join_next().is_some() {}
         tasks.spawn_on(task, &self.handle)
     }
 
-    /// Ends all tasks, and the threads when they are done with what they do.
+    /// Aborts all tasks and shuts down the runtime without waiting. Each thread exits when its current work
+    /// is done.
     pub fn end(&self) {
         self.tasks.lock().abort_all();
-        // The lock is let go first: tasks that end may spawn.
+        // Shut down with no lock held, because a task that is ending may still call `spawn`.
         let runtime = self.runtime.lock().take();
         if let Some(runtime) = runtime {
             runtime.shutdown_background();
@@ -77,16 +82,18 @@ impl PeerRuntime {
     }
 }
 
-/// On Linux niceness is a thread's. Where more priority is refused, the thread has that of all others.
+/// Raises the calling thread's priority. On Linux the nice value applies to a single thread. If the system
+/// refuses, the thread keeps the normal priority.
 fn go_first(usual: i32) {
     let allowed = setpriority_process(None, usual - PEER_PRIORITY).is_ok();
     FIRST_OF.set(allowed.then_some(usual));
 }
 
-/// The calling thread, one that may wait, has long work to do: from now on it has the priority of all others.
+/// Returns the calling thread to the normal priority for the rest of its life. A blocking thread calls this
+/// before it starts long-running work.
 pub fn step_back() {
     if let Some(usual) = FIRST_OF.take() {
-        // Less priority is never refused.
+        // Lowering the priority needs no privilege, so this does not fail.
         let _ = setpriority_process(None, usual);
     }
 }

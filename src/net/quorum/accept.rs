@@ -1,10 +1,11 @@
-//! Learners that come to the quorum port, and observers that come to the port for observers.
+//! Accepts learners on the quorum port, and observers on the observer port.
 //!
 //! # Invariants
 //!
-//! * The quorum port is open only while this member leads, the port for observers only while it follows.
-//! * The first packet is FOLLOWERINFO or OBSERVERINFO of a few bytes; before it is whole and names an id that the
-//!   other end may have, nobody else hears of the connection.
+//! * The quorum port is open only while this member is leading, and the observer port only while it is
+//!   following.
+//! * The first packet must be a small FOLLOWERINFO or OBSERVERINFO. The core loop learns of the connection
+//!   only after that packet is complete and the server id in it has been validated.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use crate::net::peering::{Conn, Who, ended};
 use crate::peer::{BadPacket, LearnerInfo, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
 
-/// Binds all addresses; at least one must be.
+/// Binds the addresses in `listen`. Fails if none of them can be bound. Otherwise, failures are only logged.
 pub fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, String> {
     let (reserved, mut failures) = reserve_all(listen);
     if reserved.is_empty() {
@@ -35,7 +36,7 @@ pub fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, String> {
     Ok(reserved)
 }
 
-/// Opens the port, or closes it.
+/// Opens the port if `wanted` is true, and closes it otherwise.
 pub fn open(shared: &Arc<Shared>, port: Port, wanted: bool) -> Result<(), String> {
     let mut listener = shared.listeners.of(port).lock();
     if !wanted {
@@ -45,6 +46,7 @@ pub fn open(shared: &Arc<Shared>, port: Port, wanted: bool) -> Result<(), String
     if !listener.open.is_empty() {
         return Ok(());
     }
+    // Closing a port releases its sockets, so they must be bound again each time it is reopened.
     let sockets = match std::mem::take(&mut listener.reserved) {
         none if none.is_empty() => reserve(&listener.listen)?,
         reserved => reserved,
@@ -69,7 +71,8 @@ pub fn open(shared: &Arc<Shared>, port: Port, wanted: bool) -> Result<(), String
     Ok(())
 }
 
-/// The port is here from its next opening on: the role in which it is open ends when its server line changes.
+/// Sets the addresses that the port uses the next time it is opened. An open port is left alone, because a
+/// change of the server line ends the role for which it was opened.
 pub fn move_to(shared: &Shared, port: Port, listen: Vec<PeerAddress>) {
     let mut listener = shared.listeners.of(port).lock();
     if listener.listen == listen {
@@ -80,11 +83,13 @@ pub fn move_to(shared: &Shared, port: Port, listen: Vec<PeerAddress>) {
     if port == Port::Quorum {
         match reserve(&listener.listen) {
             Ok(reserved) => listener.reserved = reserved,
-            Err(why) => error!("{why}; it is tried again when this member leads"),
+            Err(why) => error!("{why}; the server will try again when it becomes the leader"),
         }
     }
 }
 
+/// Performs the TLS and SASL handshakes and reads the first packet, all within one timeout. On success the
+/// connection becomes a link.
 async fn incoming(shared: &Arc<Shared>, port: Port, stream: TcpStream, from: SocketAddr) {
     let _ = stream.set_nodelay(shared.config.leader_nodelay);
     let greeting = async {
@@ -93,7 +98,7 @@ async fn incoming(shared: &Arc<Shared>, port: Port, stream: TcpStream, from: Soc
             Err(refusal) => return shared.acceptor.complaints.refused(from, &refusal),
         };
         let who = match shared.auth.admit(&mut conn).await {
-            Ok(Who::Left) => return shared.acceptor.complaints.left(from, "it went away"),
+            Ok(Who::Left) => return shared.acceptor.complaints.left(from, "the peer closed the connection"),
             Ok(who) => who,
             Err(refusal) => return shared.acceptor.complaints.refused(from, &refusal),
         };
@@ -102,12 +107,12 @@ async fn incoming(shared: &Arc<Shared>, port: Port, stream: TcpStream, from: Soc
         }
     };
     if timeout(shared.config.greeting, greeting).await.is_err() {
-        let why = format!("it did not say who it is within {} ms", shared.config.greeting.as_millis());
+        let why = format!("the peer did not identify itself within {} ms", shared.config.greeting.as_millis());
         shared.acceptor.complaints.closed(from, &why);
     }
 }
 
-/// The first packet, if it is one that a learner may begin with.
+/// Reads and validates a learner's first packet. On failure, logs the reason and returns `None`.
 async fn first(shared: &Shared, port: Port, conn: &mut Conn, who: &Who, from: SocketAddr) -> Option<Packet> {
     let packet = loop {
         match Packet::decode(&mut conn.inbox, LINK_FIRST_PACKET_BYTES) {
@@ -125,7 +130,7 @@ async fn first(shared: &Shared, port: Port, conn: &mut Conn, who: &Who, from: So
         }
     };
     if port == Port::Observers && packet.kind == PacketKind::FollowerInfo {
-        shared.acceptor.complaints.closed(from, "a follower at the port for observers: the leader serves it");
+        shared.acceptor.complaints.closed(from, "a follower connected to the observerMasterPort; followers must connect to the leader");
         return None;
     }
     match who_it_is(shared, &packet, who) {
@@ -145,39 +150,41 @@ async fn first(shared: &Shared, port: Port, conn: &mut Conn, who: &Who, from: So
     }
 }
 
+/// The reason why a learner's first packet is rejected.
 enum Objection {
     Garbage(BadPacket),
     Closed(String),
     Refused(crate::auth::sasl::Refusal),
 }
 
-/// Looks at the first packet of a connection.
+/// Checks that `packet` is a valid first packet, and that the peer may use the server id in it.
 fn who_it_is(shared: &Shared, packet: &Packet, who: &Who) -> Result<(), Objection> {
     if !matches!(packet.kind, PacketKind::FollowerInfo | PacketKind::ObserverInfo) {
-        let bad = BadPacket::Form("a first packet that is neither FOLLOWERINFO nor OBSERVERINFO");
+        let bad = BadPacket::Form("the first packet is neither FOLLOWERINFO nor OBSERVERINFO");
         return Err(Objection::Garbage(bad));
     }
     let Some(data) = &packet.data else { return Ok(()) };
     let info = LearnerInfo::decode(data).map_err(Objection::Garbage)?;
     let Some(server) = info.server else { return Ok(()) };
     if server.0 < 0 {
-        return Err(Objection::Closed(format!("{server} is no id of a member")));
+        return Err(Objection::Closed(format!("{server} is not a valid member id")));
     }
     if server == shared.config.me {
         let why =
-            format!("it says that it is {server}, which is this server: two servers have the same myid");
+            format!("the peer identifies itself as {server}, which is this server's id; two servers have \
+                 the same myid");
         return Err(Objection::Closed(why));
     }
     let ensembles = shared.ensembles.read().clone();
     shared.auth.speaks_for(who, server, &ensembles).map_err(Objection::Refused)?;
     let id = u64::try_from(server.0).unwrap_or_default();
     if !ensembles.iter().any(|e| e.members.contains_key(&id)) {
-        info!(%server, "a learner outside of the configuration comes; it has no vote");
+        info!(%server, "a learner that is not in the configuration has connected; it has no vote");
     }
     Ok(())
 }
 
-/// The connection becomes a link.
+/// Turns a validated connection into a link, and reports the link and its first packet to the core loop.
 fn admit(shared: &Arc<Shared>, conn: Conn, who: &Who, first: Packet, from: SocketAddr) {
     let link = shared.number();
     let from_text = match who {
@@ -192,8 +199,13 @@ fn admit(shared: &Arc<Shared>, conn: Conn, who: &Who, first: Packet, from: Socke
     });
 }
 
-/// Starts both directions of a link that was entered. `announce` is called when packets can leave, and before any is
-/// read: whoever hears of the link may send and hang up at once.
+/// Starts the sending and receiving tasks of a registered link.
+///
+/// `learns` is true if this member is the learner, that is, if it dialled the connection. `stranger` is the
+/// peer's address on an accepted connection, and is used to log malformed packets.
+///
+/// `announce` is called when the link is ready to send, but before anything is read from it. The receiver of
+/// the announcement can therefore send packets and hang up immediately.
 pub fn run_link(
     shared: &Arc<Shared>,
     link: super::LinkId,
@@ -203,7 +215,7 @@ pub fn run_link(
     announce: impl FnOnce(),
 ) {
     let found = shared.links.lock().get(&link).map(|l| (Arc::clone(&l.outbox), l.member));
-    // Hung up already: there was nothing to send.
+    // The link was hung up while it was connecting, so just drop the connection.
     let Some((outbox, member)) = found else { return };
     let (reading, writing): (super::receive::Half, send::Half) = match conn.stream {
         PeerStream::Plain(stream) => {
@@ -215,6 +227,7 @@ pub fn run_link(
             (Box::new(reading), Box::new(writing))
         }
     };
+    // The bandwidth limit applies only to data that this member sends to a learner in the other site.
     let crosses = !learns && member.is_some_and(|member| shared.config.other_site.contains(&member));
     outbox.connected(match shared.bandwidth.clone().filter(|_| crosses) {
         Some(bandwidth) => Box::new(Limited::new(writing, bandwidth)),

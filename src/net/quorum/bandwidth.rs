@@ -1,9 +1,13 @@
-//! The bandwidth limit of links to the other site.
+//! Limits the bandwidth of links to the other site (`secondSite.bandwidth`).
+//!
+//! A writer is charged after each write, and pauses before its next write if the total has run ahead of the
+//! rate.
 //!
 //! # Invariants
 //!
-//! * All links of one [`Bandwidth`] share it. Each is ahead of the rate by one burst at most.
-//! * A link below its limit never waits.
+//! * All links that use one [`Bandwidth`] share its rate. Each can get ahead of the rate by at most one
+//!   burst.
+//! * No link waits while the traffic stays below the limit.
 
 use std::io;
 use std::pin::Pin;
@@ -19,10 +23,10 @@ use crate::limits::BANDWIDTH_BURST_MS;
 
 const BURST: Duration = Duration::from_millis(BANDWIDTH_BURST_MS);
 
-/// A rate that several links share.
+/// A rate limit shared by several links.
 pub struct Bandwidth {
     bytes_a_second: u64,
-    /// When all that was written has left, at that rate.
+    /// The time at which all bytes written so far would have been sent at the configured rate.
     free_at: Mutex<Instant>,
 }
 
@@ -35,7 +39,8 @@ impl Bandwidth {
         usize::try_from(self.bytes_a_second * BANDWIDTH_BURST_MS / 1000).unwrap_or(usize::MAX).max(1)
     }
 
-    /// Counts written bytes. Returns until when their writer has to wait, if it has to.
+    /// Accounts for bytes that have been written. Returns the time until which the writer must pause, if it
+    /// must.
     fn charge(&self, bytes: usize) -> Option<Instant> {
         let (now, mut free_at) = (Instant::now(), self.free_at.lock());
         *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 / self.bytes_a_second as f64);
@@ -43,11 +48,12 @@ impl Bandwidth {
     }
 }
 
-/// A writer that keeps to a [`Bandwidth`].
+/// A writer whose throughput is limited by a [`Bandwidth`].
 pub struct Limited<W> {
     writer: W,
     bandwidth: Arc<Bandwidth>,
-    /// Made once, because threads outside of the runtime write as well.
+    /// Created once and then reset. A timer can only be created inside the runtime, but threads outside it
+    /// write as well.
     timer: Pin<Box<Sleep>>,
     waits: bool,
 }

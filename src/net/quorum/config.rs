@@ -1,9 +1,8 @@
-//! What links have to know of the configuration.
+//! The settings of quorum links.
 //!
-//! # Invariants
-//!
-//! * Resolved once at start; who the members are comes by [`super::Links::set_ensembles`], and where this one is by
-//!   [`super::Links::move_to`].
+//! They are read once at startup. Later changes to the membership arrive through
+//! [`super::Links::set_ensembles`], and changes to this member's own addresses through
+//! [`super::Links::move_to`].
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,39 +13,44 @@ use crate::limits::LINK_PACKET_BYTES;
 use crate::net::peering::listen::PeerAddress;
 use crate::types::ServerId;
 
-/// Settings of links.
+/// Settings of the quorum port and its links.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinksConfig {
-    /// Who this is.
+    /// This member's id.
     pub me: ServerId,
-    /// Where it listens while it leads.
+    /// The addresses to listen on while this member is the leader.
     pub listen: Vec<PeerAddress>,
-    /// `observerMasterPort`: where followers listen for observers, on the hosts of their server lines.
+    /// `observerMasterPort`: the port on which followers accept observers, on the hosts in their server
+    /// lines.
     pub observers: Option<u16>,
-    /// `quorumListenOnAllIPs`: on all addresses of this machine, wherever its server line says.
+    /// `quorumListenOnAllIPs`: listen on all addresses of this machine, regardless of the hosts in the server
+    /// line.
     pub everywhere: bool,
     /// The IP versions to listen on.
     pub stack: IpStack,
-    /// `connectToLearnerMasterLimit`, else `initLimit`, in ticks: how long all tries to connect may take.
+    /// The time limit for all attempts to connect to a leader: `connectToLearnerMasterLimit` ticks, or
+    /// `initLimit` ticks if that is not set.
     pub connect: Duration,
-    /// `leaderConnectDelayDuringRetryMs`.
+    /// `leaderConnectDelayDuringRetryMs`: the delay between attempts to connect.
     pub retry: Duration,
-    /// `initLimit` in ticks: how long a learner may take to say who it is.
+    /// The time limit for a connecting learner to authenticate and identify itself: `initLimit` ticks.
     pub greeting: Duration,
-    /// Largest payload of a packet, bytes: every transaction that a client may ask for has to reach the others.
+    /// The maximum payload of a packet in bytes. It must be large enough for any transaction that a client
+    /// can request.
     pub largest_packet: usize,
-    /// `leader.nodelay`.
+    /// `leader.nodelay`: whether to set `TCP_NODELAY` on accepted links.
     pub leader_nodelay: bool,
-    /// `follower.nodelay`.
+    /// `follower.nodelay`: whether to set `TCP_NODELAY` on dialled links.
     pub follower_nodelay: bool,
     /// The members of the other site.
     pub other_site: BTreeSet<ServerId>,
-    /// `secondSite.bandwidth`, bytes a second.
+    /// `secondSite.bandwidth`, in bytes per second.
     pub site_bandwidth: Option<u64>,
 }
 
 impl LinksConfig {
-    /// Where this member would listen for observers: on the hosts of its quorum addresses.
+    /// Returns the addresses of the observer port, which has the same hosts as the `quorum` addresses. The
+    /// result is empty if `observerMasterPort` is not set.
     pub(super) fn observers_at(&self, quorum: &[PeerAddress]) -> Vec<PeerAddress> {
         let mut all: Vec<PeerAddress> = Vec::new();
         for (at, port) in quorum.iter().zip(std::iter::repeat(self.observers)) {
@@ -56,7 +60,7 @@ impl LinksConfig {
         all
     }
 
-    /// Of a member of the configured ensemble.
+    /// Derives the link settings of member `me` from the server's settings.
     pub fn of(settings: &Settings, me: ServerId) -> LinksConfig {
         let quorum = &settings.quorum;
         let member = u64::try_from(me.0).ok().and_then(|id| quorum.ensemble.members.get(&id));

@@ -1,12 +1,11 @@
-//! The way of a learner to its leader, or of an observer to a follower that serves observers.
+//! Connects a learner to its leader, or an observer to a follower that serves observers.
 //!
-//! A leader opens its port when it knows that it leads, perhaps a moment after a learner does: the first tries follow
-//! each other quickly, then with the pause of `leaderConnectDelayDuringRetryMs`, five of them as in ZooKeeper.
+//! A leader opens its port only once it knows that it has won the election, which may be slightly after a
+//! learner knows. The first retries therefore follow each other quickly. After those come five attempts
+//! spaced by `leaderConnectDelayDuringRetryMs`, as in ZooKeeper.
 //!
-//! # Invariants
-//!
-//! * All tries together take no longer than `connectToLearnerMasterLimit`, which bounds the connect alone: a login has
-//!   its own limit.
+//! `connectToLearnerMasterLimit` limits the total time of all attempts, including TLS handshakes. SASL
+//! authentication has a separate timeout.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,7 +23,8 @@ use crate::peer::ElectionAddress;
 use crate::types::{LinkId, ServerId};
 use crate::zab::dialling::leader_pauses;
 
-/// Connects, and tells how it went.
+/// Registers a link and starts a task that connects it. The task reports [`LinkEvent::Up`] or
+/// [`LinkEvent::Down`].
 pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
     shared.enter(link, Some(to), false);
     let me = Arc::clone(shared);
@@ -36,7 +36,7 @@ pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
         match outcome {
             Ok(conn) => run_link(&me, link, conn, true, None, || me.tell(LinkEvent::Up { link })),
             Err(why) => {
-                warn!(%to, ?port, "cannot connect to be brought up: {why}");
+                warn!(%to, ?port, "cannot connect to this member to synchronize with it: {why}");
                 me.over(link, why);
             }
         }
@@ -44,7 +44,7 @@ pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
     shared.belongs(link, task);
 }
 
-/// A connection that may want a login, and whom it leads to.
+/// A connection that is ready for SASL authentication, with the peer's configured host name and its address.
 struct Connected {
     conn: Conn,
     host: String,
@@ -64,17 +64,20 @@ fn refused(at: SocketAddr, refusal: &Refusal) -> String {
     format!("{at}: {}: {detail}; {}", refusal.reason, refusal.reason.cure())
 }
 
+/// Opens a TCP connection and performs the TLS handshake, retrying until the connect timeout expires or no
+/// retries are left.
 async fn tries(shared: &Shared, link: LinkId, to: ServerId, port: Port) -> Result<Connected, String> {
     let addresses = addresses(shared, to, port);
     if addresses.is_empty() {
-        return Err(format!("no configuration has {to}"));
+        return Err(format!("{to} is not in any known configuration"));
     }
     let deadline = Instant::now() + shared.config.connect;
     let pauses = leader_pauses(shared.config.retry);
     let history = Arc::clone(shared.histories.lock().entry((to, port)).or_default());
     let mut handshake_pauses = pauses.iter();
     loop {
-        // `connect` repeats failed attempts itself, for each address on its own. This loop repeats TLS handshakes.
+        // `connect` retries failed TCP connections itself, separately for each address. This loop retries
+        // failed TLS handshakes.
         let left = deadline.saturating_duration_since(Instant::now());
         let dialled = connect(&addresses, left, &pauses, &history).await.map_err(|e| e.to_string())?;
         history.connected(&dialled);
@@ -86,17 +89,17 @@ async fn tries(shared: &Shared, link: LinkId, to: ServerId, port: Port) -> Resul
         let why = match timeout_at(deadline, shared.auth.encrypt_dialled(stream, &host)).await {
             Ok(Ok(conn)) => return Ok(Connected { conn, host, at }),
             Ok(Err(refusal)) => refused(at, &refusal),
-            Err(_) => return Err(format!("{at} does not complete the TLS handshake")),
+            Err(_) => return Err(format!("{at} did not complete the TLS handshake in time")),
         };
         let Some(pause) = handshake_pauses.next().filter(|pause| Instant::now() + **pause < deadline) else {
             return Err(why);
         };
-        debug!(%to, ?port, "cannot connect to be brought up yet: {why}");
+        debug!(%to, ?port, "cannot connect to this member to synchronize with it, retrying: {why}");
         sleep(*pause).await;
     }
 }
 
-/// Addresses of a port of a member, by all configurations.
+/// Returns the addresses of a member's port from all known configurations, without duplicates.
 fn addresses(shared: &Shared, of: ServerId, port: Port) -> Vec<ElectionAddress> {
     let Ok(id) = u64::try_from(of.0) else { return Vec::new() };
     let ensembles = shared.ensembles.read();

@@ -1,18 +1,19 @@
-//! Signs of life that a link sends by itself while the member's core loop is busy with a long step.
+//! Keep-alive packets, which a link sends on its own while the core loop is busy with a long step.
 //!
-//! They are sent only to a peer that has shown that it understands them, and only for [`KEEP_ALIVE_TICKS`] after the
-//! core's last packet, so that a core that hangs for good is still noticed.
+//! They are sent only to a peer that has shown that it understands them. They stop [`KEEP_ALIVE_TICKS`] ticks
+//! after the core loop's last packet, so that the peer still detects a core loop that hangs permanently.
 
 use crate::limits::KEEP_ALIVE_TICKS;
 use crate::peer::{Packet, PacketKind, Ping, Pong};
 
-/// Whether `packet` shows that its sender understands keep-alives. `learns`: the sender is this member's master.
+/// Returns whether `packet` shows that its sender understands keep-alives. `learns` is true if this member is
+/// the learner on the link, so that the packet came from its leader or from the follower that serves it.
 pub fn is_understood(packet: &Packet, learns: bool) -> bool {
     packet.kind == PacketKind::Ping
         && if learns { Ping::from_packet(packet).is_some() } else { Pong::from_zxid(packet.zxid).is_native }
 }
 
-/// For how many ticks of the link's timer the core has sent nothing.
+/// Counts the ticks of the link's timer since the core loop last sent a packet.
 #[derive(Default)]
 pub struct Idleness {
     ticks: u32,
@@ -23,7 +24,8 @@ impl Idleness {
         self.ticks = 0;
     }
 
-    /// Counts a tick, and returns whether a keep-alive is due. The core may have sent just before the first tick.
+    /// Counts a tick and returns whether a keep-alive is due. None is due on the first tick, because the core
+    /// loop may have sent a packet just before it.
     pub fn tick(&mut self) -> bool {
         self.ticks = self.ticks.saturating_add(1);
         (2..=KEEP_ALIVE_TICKS).contains(&self.ticks)

@@ -1,24 +1,29 @@
-//! Connections between a leader and its learners, and between followers and observers: both ends.
+//! Quorum connections, called *links*: between a leader and its learners, and between a follower and the
+//! observers that it serves. This module implements both ends.
 //!
-//! | module | |
+//! Each link has an outgoing queue (its outbox), a sending task and a receiving task. The core loop controls
+//! the links through [`Links`] and receives [`LinkEvent`]s from them.
+//!
+//! | module | purpose |
 //! |---|---|
-//! | [`config`] | what links have to know |
-//! | [`types`] | what goes out, what comes in, and what the storage lends |
-//! | `outbox` | what waits for a link |
-//! | `send`, `receive` | the two directions of a link |
-//! | `bandwidth` | the limit of links to the other site |
-//! | `accept` | learners that come |
-//! | `dial` | the way to a leader, or to a follower that serves observers |
+//! | [`config`] | settings |
+//! | [`types`] | outgoing data, events, and the interface to snapshot storage |
+//! | `outbox` | the outgoing queue of a link |
+//! | `send`, `receive` | the sending and receiving tasks of a link |
+//! | `keep_alive` | keep-alives that are sent while the core loop is busy |
+//! | `bandwidth` | the bandwidth limit for links to the other site |
+//! | `accept` | incoming connections from learners |
+//! | `dial` | outgoing connections to a leader, or to a follower that serves observers |
 //!
 //! # Invariants
 //!
-//! * Nothing here waits for the other end of a link: [`Links::send`] returns at once. What a link does not take
-//!   piles up in its own queue, and past a bound the link ends; the others do not notice.
-//! * What is sent over a link arrives in that order, whole packets and streams alike.
-//! * A link tells its end once, and nothing afterwards. Numbers of links are never used again.
-//! * A link that is held is not read: the other end sees that as back-pressure, and what it has to say waits there.
-//! * Who connects is shown to the core when it has proven what is asked for and said properly who it is: what came
-//!   before harmed its own connection alone.
+//! * [`Links::send`] never waits for the peer. Data that cannot be sent accumulates in the link's outbox. If
+//!   that exceeds its limit, the link is closed, and other links are not affected.
+//! * Packets and streams arrive in the order in which they were sent on a link.
+//! * The end of a link is reported at most once, and no events follow it. Link ids are never reused.
+//! * A link that is paused by [`Links::pause_reading`] is not read, so the peer experiences TCP backpressure.
+//! * The core loop learns of an incoming connection only after the peer has passed the configured
+//!   authentication and sent a valid first packet. Any earlier failure closes only that connection.
 
 mod accept;
 mod bandwidth;
@@ -58,34 +63,39 @@ pub use config::LinksConfig;
 use outbox::{Meter, Outbox};
 pub use types::{Charge, Chunks, LinkEvent, LinkEvents, LinkOut, Staging, Store};
 
-/// One link that stands or is being made.
+/// A link that is established or still connecting.
 struct Link {
-    /// Whom it leads to, as far as that is known.
+    /// The peer's id, if known.
     member: Option<ServerId>,
     outbox: Arc<Outbox>,
+    /// The tasks to abort when the link ends.
     tasks: Vec<AbortHandle>,
-    /// Set from the dial of one of several addresses until the first packet arrives.
+    /// The address that was dialled and its history, kept until the first packet arrives. It is set only if
+    /// the peer has other addresses.
     unanswered: Option<(SocketAddr, Arc<AddressHistory>)>,
 }
 
-/// Which port of a member.
+/// One of the two ports on which a member accepts links.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Port {
-    /// The leader's, for all learners.
+    /// The quorum port, on which the leader accepts all learners.
     Quorum,
-    /// A follower's, for observers (`observerMasterPort`).
+    /// The port on which a follower accepts observers (`observerMasterPort`).
     Observers,
 }
 
-/// The listening side of a port: where, and whether reserved or open.
+/// The listening state of one port.
 #[derive(Default)]
 struct Listener {
+    /// The addresses to bind.
     listen: Vec<PeerAddress>,
+    /// Sockets that are bound but not listening yet.
     reserved: Vec<Reserved>,
+    /// The accept tasks. This is empty while the port is closed.
     open: Vec<AbortHandle>,
 }
 
-/// Both ports.
+/// The listening state of both ports.
 struct Listeners {
     quorum: Mutex<Listener>,
     observers: Mutex<Listener>,
@@ -100,7 +110,7 @@ impl Listeners {
     }
 }
 
-/// What all tasks share.
+/// The state shared by the tasks of all links.
 struct Shared {
     config: LinksConfig,
     auth: Arc<PeerAuth>,
@@ -110,10 +120,11 @@ struct Shared {
     links: Mutex<BTreeMap<LinkId, Link>>,
     histories: Mutex<BTreeMap<(ServerId, Port), Arc<AddressHistory>>>,
     listeners: Listeners,
+    /// The id for the next accepted link.
     accepted: AtomicU64,
-    /// Of all links to learners in the other site.
+    /// The bandwidth limit shared by all links to learners in the other site.
     bandwidth: Option<Arc<Bandwidth>>,
-    /// The link that is not read.
+    /// The link whose reading is paused, if any.
     held: watch::Sender<Option<LinkId>>,
     acceptor: Arc<PeerAcceptor>,
     metrics: Arc<Metrics>,
@@ -124,23 +135,25 @@ impl Shared {
         (self.events)(event);
     }
 
-    /// Tells what came over a link, unless it was hung up.
+    /// Reports an event of a link, unless the link has ended or this member has hung it up.
     fn tell_of(&self, link: LinkId, event: LinkEvent) {
         let mut links = self.links.lock();
         let Some(found) = links.get_mut(&link).filter(|l| !l.outbox.was_hung_up()) else { return };
         if let Some((_, history)) = found.unanswered.take() {
             history.answered();
         }
+        // Release the lock first, because the callback may run the core loop, which sends on links.
         drop(links);
         self.tell(event);
     }
 
-    /// The next number of a link that was accepted: even ones, from 2.
+    /// Allocates the id of an accepted link. These ids are even and start at 2.
     fn number(&self) -> LinkId {
         LinkId(self.accepted.fetch_add(2, Ordering::Relaxed))
     }
 
-    /// Takes note of a new link. The queue to a learner is measured.
+    /// Registers a new link. `learns` says that the peer is a learner, in which case the link's outbox
+    /// records queue metrics.
     fn enter(&self, link: LinkId, member: Option<ServerId>, learns: bool) {
         let learner = member.filter(|_| learns);
         let meter = learner.map(|learner| Meter::new(Arc::clone(&self.metrics), learner));
@@ -148,7 +161,8 @@ impl Shared {
         self.links.lock().insert(link, Link { member, outbox, tasks: Vec::new(), unanswered: None });
     }
 
-    /// A task of a link: it ends with it.
+    /// Attaches a task to a link, so that it is aborted when the link ends. If the link has already ended,
+    /// the task is aborted now.
     fn belongs(&self, link: LinkId, task: AbortHandle) {
         match self.links.lock().get_mut(&link) {
             Some(found) => found.tasks.push(task),
@@ -156,14 +170,16 @@ impl Shared {
         }
     }
 
-    /// The link is over, if it was not already; told unless it was hung up.
+    /// Removes a link and aborts its tasks. Reports [`LinkEvent::Down`] unless this member hung up the link.
+    /// Does nothing if the link has already ended.
     fn over(&self, link: LinkId, why: String) {
         let Some(ended) = self.links.lock().remove(&link) else { return };
         let told = !ended.outbox.was_hung_up();
         ended.tasks.iter().for_each(AbortHandle::abort);
         if let Some((at, _)) = ended.unanswered {
             warn!(
-                "{at} accepted a connection but sent no packet; that member's other addresses are tried first"
+                "{at} accepted a connection but sent no packet; that member's other addresses will be \
+                 tried first"
             );
         }
         if told {
@@ -173,7 +189,7 @@ impl Shared {
     }
 }
 
-/// All links of a member. They end when it is dropped.
+/// All links of a member. Dropping this closes them.
 pub struct Links {
     shared: Arc<Shared>,
 }
@@ -185,11 +201,12 @@ impl std::fmt::Debug for Links {
 }
 
 impl Links {
-    /// Binds the quorum port, which refuses connections until [`Links::lead`]. Links run on threads of their own.
+    /// Binds the quorum port and starts the threads on which links run. The port refuses connections until
+    /// [`Links::lead`] opens it.
     ///
     /// # Errors
     ///
-    /// No address can be bound, in words with the cure; or there is no thread.
+    /// Returns a message for the operator if no address can be bound or the threads cannot be started.
     pub fn start(
         config: LinksConfig,
         auth: Arc<PeerAuth>,
@@ -226,31 +243,34 @@ impl Links {
         Ok(Links { shared: Arc::new(shared) })
     }
 
-    /// Who the members are.
+    /// Sets the active configuration and, during a reconfiguration, the proposed one.
     pub fn set_ensembles(&self, active: &Arc<Ensemble>, next: Option<&Arc<Ensemble>>) {
         *self.shared.ensembles.write() = std::iter::once(active).chain(next).cloned().collect();
     }
 
-    /// Opens the quorum port, or closes it to new connections. Links that stand are not touched.
+    /// Opens the quorum port if `leads` is true, and closes it otherwise. Established links are not affected.
     ///
     /// # Errors
     ///
-    /// No address can be listened on: whoever wanted to lead cannot.
+    /// Fails if the port cannot listen on any of its addresses. The member cannot lead in that case.
     pub fn lead(&self, leads: bool) -> Result<(), String> {
         accept::open(&self.shared, Port::Quorum, leads)
     }
 
-    /// Opens the port for observers, or closes it to new ones; nothing happens without `observerMasterPort`.
+    /// Opens the observer port if `serves` is true, and closes it otherwise. Established links are not
+    /// affected. Does nothing unless `observerMasterPort` is set.
     ///
     /// # Errors
     ///
-    /// No address can be listened on: observers have to go elsewhere.
+    /// Fails if the port cannot listen on any of its addresses. Observers must then connect to another
+    /// member.
     pub fn serve_observers(&self, serves: bool) -> Result<(), String> {
         let serves = serves && self.shared.config.observers.is_some();
         accept::open(&self.shared, Port::Observers, serves)
     }
 
-    /// The own server line is this one now: both ports are bound where it says when they are opened next.
+    /// Applies a change of this member's server line. Each port uses its new addresses the next time it is
+    /// opened.
     pub fn move_to(&self, own: &Member) {
         let config = &self.shared.config;
         let quorum = PeerAddress::of(own, config.everywhere, config.stack, |a| a.quorum_port);
@@ -258,12 +278,13 @@ impl Links {
         accept::move_to(&self.shared, Port::Quorum, quorum);
     }
 
-    /// Connects to a port of a member. [`LinkEvent::Up`] or [`LinkEvent::Down`] follows.
+    /// Starts connecting to a port of another member. The result is reported as [`LinkEvent::Up`] or
+    /// [`LinkEvent::Down`].
     pub fn dial(&self, link: LinkId, to: ServerId, port: Port) {
         dial::begin(&self.shared, link, to, port);
     }
 
-    /// Sends something over a link; nothing happens if it is over.
+    /// Queues data on a link, and writes it immediately if that is cheap. Does nothing if the link has ended.
     pub fn send(&self, link: LinkId, out: LinkOut) {
         let found = {
             let links = self.shared.links.lock();
@@ -272,38 +293,42 @@ impl Links {
         let Some((outbox, links)) = found else { return };
         match outbox.push(out) {
             Err(why) => self.shared.over(link, why),
+            // With many links, the caller would spend too long making one write after another, so their tasks
+            // do the writing.
             Ok(()) if links <= LINKS_ON_THE_SPOT && send::on_the_spot(&outbox) => {}
             Ok(()) => outbox.notify(),
         }
     }
 
-    /// Does not read this link until another one is held, or none.
+    /// Pauses reading from `link`, and resumes the link that was paused before, if any. At most one link is
+    /// paused at a time. A learner pauses its link while it installs a snapshot.
     pub fn hold(&self, link: Option<LinkId>) {
         self.shared.held.send_if_modified(|held| std::mem::replace(held, link) != link);
     }
 
-    /// Ends a link once everything that was sent before has left, or cannot leave for a while. No event follows.
+    /// Closes a link after its queued data has been sent, or after [`LINK_HANGUP_MS`] milliseconds if the
+    /// peer does not read it. No further events are reported for the link.
     pub fn hangup(&self, link: LinkId, why: &str) {
         let found = self.shared.links.lock().get(&link).map(|l| (Arc::clone(&l.outbox), l.member));
         let Some((outbox, member)) = found else { return };
         self.shared.acceptor.complaints.hung_up(member, why);
         if !outbox.hang_up() {
-            // It was not connected yet: nothing can leave.
+            // The link is still connecting, so there is no point in waiting for its queue to drain.
             return self.shared.over(link, why.to_owned());
         }
         let shared = Arc::clone(&self.shared);
         self.shared.acceptor.spawn(async move {
             sleep(Duration::from_millis(LINK_HANGUP_MS)).await;
-            shared.over(link, "the other end does not take its last bytes".to_owned());
+            shared.over(link, "the peer did not read the remaining data in time".to_owned());
         });
     }
 
-    /// How many links there are.
+    /// Returns the number of links, including those that are still connecting.
     pub fn len(&self) -> usize {
         self.shared.links.lock().len()
     }
 
-    /// Is there no link?
+    /// Returns whether there are no links.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

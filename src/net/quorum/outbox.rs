@@ -1,9 +1,10 @@
-//! What waits for a link.
+//! The outgoing queue of a link.
 //!
 //! # Invariants
 //!
-//! * Order of leaving is order of coming.
-//! * Bytes that wait are bounded by [`LINK_OUTBOX_BYTES`]; buffers are shared by all links that they go to.
+//! * Items are taken in the order in which they were pushed.
+//! * The queued packets are limited to [`LINK_OUTBOX_BYTES`] bytes. They are reference counted, so a packet
+//!   that goes to several links is stored only once.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::limits::{LINK_MARK_EVERY, LINK_OUTBOX_BYTES};
 use crate::metrics::Metrics;
 use crate::types::ServerId;
 
-/// The queue of one link.
+/// The packets and streams that are waiting to be sent on one link.
 #[derive(Default)]
 pub struct Outbox {
     pub idle_sender: IdleSender,
@@ -28,40 +29,43 @@ pub struct Outbox {
     meter: Option<Meter>,
 }
 
-/// Where the queue to a learner is measured.
+/// Records the length of the queue to one learner and the time that packets spend in it.
 pub struct Meter {
     metrics: Arc<Metrics>,
-    /// The learner's id, as a key of metrics.
+    /// The learner's id, used as the metrics key.
     learner: String,
 }
 
 impl Meter {
-    /// The queue to this learner.
+    /// Creates a meter for the queue to `learner`.
     pub fn new(metrics: Arc<Metrics>, learner: ServerId) -> Meter {
         Meter { metrics, learner: learner.0.to_string() }
     }
 }
 
-/// Something in the queue whose wait is measured.
+/// The queued item whose waiting time is being measured. Only one in [`LINK_MARK_EVERY`] items is timed, to
+/// avoid reading the clock for each.
 struct Mark {
     since: Instant,
-    /// What stands before it.
+    /// The number of items ahead of it in the queue.
     ahead: usize,
 }
 
 #[derive(Default)]
 struct State {
     waiting: VecDeque<LinkOut>,
+    /// The total size of the queued packets. Streams are not counted.
     bytes: usize,
     connected: bool,
     hung_up: bool,
-    /// Puts since the last mark.
+    /// The number of items pushed since the last sample was started.
     unmarked: u32,
     mark: Option<Mark>,
 }
 
 impl State {
-    /// Has the marked one left with these? How long it waited.
+    /// Records that `taken` items were removed from the queue. If the sampled item was one of them, returns
+    /// how long it waited.
     fn left(&mut self, taken: usize) -> Option<Duration> {
         let mark = self.mark.as_mut()?;
         if mark.ahead >= taken {
@@ -72,27 +76,28 @@ impl State {
     }
 }
 
-/// What a sender takes out at once.
+/// The next unit of work for the sending task.
 pub enum Taken {
-    /// Packets.
+    /// Consecutive encoded packets.
     Bytes(Vec<Bytes>),
     Stream(Box<dyn Chunks>),
-    /// There is nothing, and nothing will come.
+    /// The queue is empty and the link has been hung up.
     End,
 }
 
 impl Outbox {
-    /// One whose queue is measured, from the first put on.
+    /// Creates an outbox that reports to `meter`, if there is one. The first item pushed is sampled.
     pub fn measured(meter: Option<Meter>) -> Outbox {
         let state = State { unmarked: LINK_MARK_EVERY, ..State::default() };
         Outbox { meter, state: Mutex::new(state), ..Outbox::default() }
     }
 
-    /// Puts something in. It leaves when the link's task is notified, or by [`Outbox::take_little`].
+    /// Appends an item, or discards it if the link has been hung up. The caller must then either call
+    /// [`LinkOutbox::notify`] or send the item itself using [`LinkOutbox::take_if_small`].
     ///
     /// # Errors
     ///
-    /// Too much waits already: the other end does not keep up.
+    /// Fails if the queue exceeds its size limit, which means that the peer is not keeping up.
     pub fn push(&self, out: LinkOut) -> Result<(), String> {
         let mut state = self.state.lock();
         if state.hung_up {
@@ -102,7 +107,7 @@ impl Outbox {
             state.bytes += bytes.len();
             if state.bytes > LINK_OUTBOX_BYTES {
                 let mib = LINK_OUTBOX_BYTES >> 20;
-                return Err(format!("the other end does not keep up: more than {mib} MiB wait for it"));
+                return Err(format!("the peer is not keeping up: more than {mib} MiB are waiting to be sent to it"));
             }
         }
         state.unmarked += 1;
@@ -114,23 +119,24 @@ impl Outbox {
         Ok(())
     }
 
-    /// Lets the link's task look at what waits.
+    /// Wakes the link's sending task.
     pub fn notify(&self) {
         self.filled.notify_one();
     }
 
-    /// Waits until the link's task was notified since the last time.
+    /// Waits for [`LinkOutbox::notify`]. Returns immediately if it has been called since the previous wait.
     pub async fn notified(&self) {
         self.filled.notified().await;
     }
 
-    /// The connection stands: what was put in can leave.
+    /// Supplies the write half of the established connection, so that queued items can be sent.
     pub fn connected(&self, half: Half) {
         self.idle_sender.open(half);
         self.state.lock().connected = true;
     }
 
-    /// Nothing more will come. False if nothing can leave, for there is no connection yet.
+    /// Stops accepting items, so that the link ends once the queue is empty. Returns false if the link is not
+    /// connected yet, in which case the queue cannot be sent.
     pub fn hang_up(&self) -> bool {
         let mut state = self.state.lock();
         state.hung_up = true;
@@ -144,7 +150,8 @@ impl Outbox {
         self.state.lock().hung_up
     }
 
-    /// Takes everything out, if that is packets of no more than `most` bytes and the link goes on.
+    /// Takes the whole queue for a direct write. Returns `None` if the queue is empty, holds a stream or more
+    /// than `most` bytes, or if the link has been hung up.
     pub fn take_little(&self, most: usize) -> Option<Vec<Bytes>> {
         let mut state = self.state.lock();
         let packets = state.waiting.iter().all(|out| matches!(out, LinkOut::Bytes(_)));
@@ -157,7 +164,8 @@ impl Outbox {
         }
     }
 
-    /// Takes what comes next: all packets up to the next stream, about `most` bytes; `None` if nothing waits.
+    /// Takes either the next stream or a batch of packets. A batch ends before the next stream, or as soon as
+    /// it reaches `most` bytes. Returns `None` if the queue is empty and the link has not been hung up.
     pub fn take_now(&self, most: usize) -> Option<Taken> {
         self.take_from(&mut self.state.lock(), most)
     }
@@ -171,7 +179,8 @@ impl Outbox {
                     packets.push(bytes);
                 }
                 Some(LinkOut::Stream(stream)) if packets.is_empty() => {
-                    let _ = state.left(1); // a stream's wait is not a packet's
+                    // Advance the sample, but discard the result: the metric covers only packets.
+                    let _ = state.left(1);
                     return Some(Taken::Stream(stream));
                 }
                 Some(stream) => {
@@ -253,7 +262,7 @@ mod tests {
         assert_eq!(shown(outbox.take_now(9)), "abcde");
         outbox.push(LinkOut::Stream(Box::new(Nothing))).unwrap();
         put("a");
-        assert!(outbox.take_little(4).is_none(), "it stands behind the stream");
+        assert!(outbox.take_little(4).is_none(), "the packet is queued after a stream");
         assert_eq!((shown(outbox.take_now(9)), shown(outbox.take_now(9))), ("stream".into(), "a".into()));
         put("b");
         outbox.hang_up();
@@ -291,6 +300,6 @@ mod tests {
         outbox.push(LinkOut::Bytes(half.clone())).unwrap();
         outbox.push(LinkOut::Bytes(half.clone())).unwrap();
         assert!(outbox.push(LinkOut::Bytes(Bytes::from_static(b"x"))).is_err());
-        assert!(!outbox.hang_up(), "nothing can leave without a connection");
+        assert!(!outbox.hang_up(), "nothing can be sent without a connection");
     }
 }

@@ -1,10 +1,13 @@
-//! The incoming direction of a link.
+//! The receiving task of a link: decodes packets and passes them to the core loop.
 //!
 //! # Invariants
 //!
-//! * Packets that the core has not handled are bounded in bytes: the link is not read meanwhile.
-//! * While a snapshot is put in place the link is told to be alive, however long the last step takes.
-//! * A snapshot goes past the core, to its staging place, and only where one was asked for: from a leader.
+//! * The total size of the packets that the core loop has not handled yet is limited. While the limit is
+//!   reached, the link is not read.
+//! * Progress is reported for as long as a snapshot is being staged, however long the final step takes, so
+//!   that the link does not time out.
+//! * Snapshot data bypasses the core loop and goes directly to a staging area. Only a learner accepts a
+//!   snapshot.
 
 use std::io;
 use std::sync::Arc;
@@ -25,37 +28,40 @@ use crate::net::peering::runtime::step_back;
 use crate::peer::{BadPacket, KEEP_ALIVE, Packet, PacketKind};
 use crate::types::{LinkId, Zxid};
 
-/// The receiving half of a connection.
+/// The read half of a link's connection.
 pub type Half = Box<dyn AsyncRead + Send + Unpin>;
 
-/// Why a link ended.
+/// The reason why the receiving task ended.
 pub enum Ended {
-    /// Its bytes are no member's.
+    /// The peer sent data that violates the protocol.
     Bad(BadPacket),
-    /// Otherwise.
+    /// The connection closed or failed, or a snapshot could not be staged.
     Other(String),
 }
 
-/// Reads one link.
+/// The state of a link's receiving task.
 pub struct Receiver {
     half: Half,
     inbox: BytesMut,
+    /// Has one permit for each byte of packets that may be waiting for the core loop.
     room: Arc<Semaphore>,
+    /// The time of the last rate-limited progress report.
     told: Instant,
-    /// Do snapshots come this way?
+    /// Whether this member is the learner on this link. Only then may the peer send a snapshot.
     learns: bool,
-    /// Set once the other end has shown that it understands keep-alives. The sending direction reads it.
+    /// Set once the peer has shown that it understands keep-alives. The sending task reads it.
     is_native: Arc<AtomicBool>,
 }
 
 impl Receiver {
-    /// `inbox` holds what was read already; `learns`: the other end leads.
+    /// Creates a receiver. `inbox` holds any bytes that were already read during the handshake. `learns` is
+    /// true if this member is the learner on the link.
     pub fn new(half: Half, inbox: BytesMut, learns: bool, is_native: Arc<AtomicBool>) -> Receiver {
         let room = Arc::new(Semaphore::new(LINK_INBOX_BYTES));
         Receiver { half, inbox, room, told: Instant::now(), learns, is_native }
     }
 
-    /// Reads until the link ends, and says why.
+    /// Reads until the link ends, and returns the reason.
     pub async fn run(&mut self, shared: &Shared, link: LinkId) -> Ended {
         let mut held = shared.held.subscribe();
         loop {
@@ -65,11 +71,14 @@ impl Receiver {
                     if let Err(why) = self.snapshot(shared, link, zxid).await {
                         return Ended::Other(why);
                     }
+                    // Packets that follow the snapshot may already be buffered, so decode again before
+                    // reading.
                     continue;
                 }
                 Err(bad) => return Ended::Bad(bad),
             }
-            // It fails when nobody holds anything any more: never while the link lives.
+            // Wait while reading from this link is paused. This could fail only if the channel's sender were
+            // dropped, and that outlives the link.
             let _ = held.wait_for(|held| *held != Some(link)).await;
             if let Err(why) = self.more().await {
                 return Ended::Other(why);
@@ -88,7 +97,10 @@ impl Receiver {
         }
     }
 
-    /// Hands on what is whole; the zxid of a snapshot that begins.
+    /// Decodes the complete packets in the read buffer and passes them to the core loop as one event.
+    ///
+    /// Decoding stops after a SNAP packet, because raw snapshot data follows it. In that case the snapshot's
+    /// zxid is returned.
     async fn packets(&mut self, shared: &Shared, link: LinkId) -> Result<Option<Zxid>, BadPacket> {
         let mut packets = Vec::new();
         let (before, mut snapshot) = (self.inbox.len(), None);
@@ -105,25 +117,29 @@ impl Receiver {
             packets.push(packet);
             if kind == PacketKind::Snap {
                 if !self.learns {
-                    return Err(BadPacket::Form("a snapshot from a learner"));
+                    return Err(BadPacket::Form("a learner sent a snapshot, which only a leader may do"));
                 }
                 snapshot = Some(zxid);
                 break;
             }
         }
         if !packets.is_empty() {
+            // Cap the cost at the semaphore's size, or a very large packet could never be delivered.
             let cost = (before - self.inbox.len()).clamp(1, LINK_INBOX_BYTES);
             let cost = u32::try_from(cost).unwrap_or(u32::MAX);
-            // It is closed by nobody.
+            // This waits while the core loop is behind. It cannot fail, because the semaphore is never
+            // closed.
             let Ok(permit) = Arc::clone(&self.room).acquire_many_owned(cost).await else { return Ok(None) };
             shared.tell_of(link, LinkEvent::Packets { link, packets, charge: Charge::new(permit) });
         } else if is_native && before > 0 {
-            // A keep-alive, or part of a large packet. The core has to know that the other end is not silent.
+            // Only a keep-alive or part of a large packet has arrived. The core loop must still learn that
+            // the peer is alive.
             self.progress(shared, link);
         }
         Ok(snapshot)
     }
 
+    /// Feeds the snapshot data that follows a SNAP packet to a staging area until the snapshot is complete.
     async fn snapshot(&mut self, shared: &Shared, link: LinkId, zxid: Zxid) -> Result<(), String> {
         let mut staging = shared.store.receive(link, zxid);
         loop {
@@ -133,6 +149,8 @@ impl Receiver {
                 let complete = staging.feed(&mut inbox);
                 (staging, inbox, complete)
             });
+            // Staging can block on the disk for a long time. Keep reporting progress, so that the core loop
+            // does not mistake the delay for a silent leader.
             let done = loop {
                 match timeout(Duration::from_millis(LINK_PROGRESS_MS), &mut fed).await {
                     Ok(done) => break done,
@@ -150,6 +168,7 @@ impl Receiver {
         }
     }
 
+    /// Reports progress to the core loop, at most once every [`LINK_PROGRESS_MS`] milliseconds.
     fn progress(&mut self, shared: &Shared, link: LinkId) {
         if self.told.elapsed() >= Duration::from_millis(LINK_PROGRESS_MS) {
             self.told = Instant::now();

@@ -1,15 +1,18 @@
-//! The outgoing direction of a link.
+//! The sending side of a link.
 //!
-//! Little is sent by whoever has it, on the spot: to wake the link's task would cost as much as the write itself, and
-//! each of the five steps of a write through the ensemble would wait for that thread. Everything else is the task's.
+//! A small amount of data is written directly by the thread that queued it. Waking the link's task would cost
+//! as much as the write itself, and a client's update would pay that delay at each of its five steps through
+//! the ensemble. The link's task sends everything else.
+//!
+//! The task combines small packets into one write, and writes large packets without copying them. It produces
+//! a stream chunk by chunk on a blocking thread, and no faster than the peer reads it.
 //!
 //! # Invariants
 //!
-//! * Whoever takes something out of the outbox has the sending half in hand, until the connection has the bytes: they
-//!   leave in order.
-//! * What the connection did not take on the spot is sent first by the task, which is notified for it.
-//! * Small packets leave together, in one write; large ones are not copied.
-//! * A stream is made on a thread that may block, piece by piece, never ahead of what the other end takes.
+//! * A thread must have exclusive use of the [`LinkSender`] from taking data out of the outbox until the data
+//!   is written. This keeps the data in order.
+//! * If the socket accepts only part of a direct write, the link's task is notified and sends the remainder
+//!   before anything else.
 
 use std::io;
 use std::pin::Pin;
@@ -35,17 +38,18 @@ use crate::net::peering::runtime::step_back;
 use crate::peer::KEEP_ALIVE;
 use crate::types::LinkId;
 
-/// The sending half of a connection.
+/// The write half of a link's connection.
 pub type Half = Box<dyn AsyncWrite + Send + Unpin>;
 
-/// Where the sending half of a link rests while its task has nothing to do.
+/// Holds a link's [`LinkSender`] while the sending task is idle, so that other threads can use it for direct
+/// writes. It is empty while the task is sending, and before the link is connected.
 #[derive(Default)]
 pub struct IdleSender {
     resting: Mutex<Option<Sender>>,
 }
 
 impl IdleSender {
-    /// The connection stands.
+    /// Creates the sender once the connection is established.
     pub fn open(&self, half: Half) {
         *self.resting.lock() = Some(Sender {
             half,
@@ -56,14 +60,18 @@ impl IdleSender {
     }
 }
 
-/// Sends what waits in `outbox` on the calling thread; false if the link's task has to.
+/// Tries to write the contents of `outbox` on the calling thread, without blocking. Returns false if the
+/// caller must notify the link's task.
 pub fn on_the_spot(outbox: &Outbox) -> bool {
     let mut resting = outbox.idle_sender.resting.lock();
+    // Leave the work to the task if it is already sending, or if an earlier direct write left bytes behind.
     let Some(sender) = resting.as_mut().filter(|sender| sender.buffer.is_empty()) else { return false };
     outbox.take_little(LINK_SPOT_BYTES).is_some_and(|packets| sender.at_once(&packets))
 }
 
-/// The task of a link: sends until the link ends. `limited`: it has a bandwidth limit. `is_native`: the other end
+/// The sending task of a link. It runs until the link ends.
+///
+/// `limited` says whether the link has a bandwidth limit. `is_native` is set once the peer has shown that it
 /// understands keep-alives.
 pub async fn run(
     shared: Arc<Shared>,
@@ -74,7 +82,8 @@ pub async fn run(
 ) {
     loop {
         let is_tick = timeout(Duration::from_millis(KEEP_ALIVE_TICK_MS), outbox.notified()).await.is_err();
-        // Nobody else takes it away.
+        // Only this task removes the sender, so it is expected to be present. Direct writes are impossible
+        // until it is put back.
         let Some(mut sender) = outbox.idle_sender.resting.lock().take() else { continue };
         if is_tick && sender.idleness.tick() && is_native.load(Relaxed) {
             sender.buffer.extend_from_slice(&KEEP_ALIVE.to_bytes());
@@ -84,29 +93,32 @@ pub async fn run(
                 *outbox.idle_sender.resting.lock() = Some(sender);
                 continue;
             }
-            Ok(false) => "hung up".to_owned(),
+            Ok(false) => "this server closed the connection".to_owned(),
             Err(why) => why,
         };
-        // While the sending half is still open: once it closes, the other end closes too, and the link would end for
-        // that reason.
+        // End the link while `sender` still exists. Dropping it closes the connection, the peer then closes
+        // its side, and the receiving task could report that as the reason instead.
         return shared.over(link, why);
     }
 }
 
+/// The write half of a link and the state needed to write to it.
 struct Sender {
     half: Half,
-    /// Packets on their way.
+    /// Small packets that are being combined into one write, or the remainder of a partial direct write.
     buffer: BytesMut,
+    /// The time of the last progress report.
     told: Instant,
     idleness: Idleness,
 }
 
 impl Sender {
-    /// Sends `packets`; false if some bytes are left.
+    /// Writes `packets` without blocking. Returns false if the write is incomplete or failed.
     fn at_once(&mut self, packets: &[Bytes]) -> bool {
         self.idleness.reset();
         packets.iter().for_each(|packet| self.buffer.extend_from_slice(packet));
-        // An error is met again, and told, by the task.
+        // Poll once with a no-op waker. If the write is incomplete or fails, the task retries it and reports
+        // any error.
         matches!(self.poll_buffer(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(())))
     }
 
@@ -120,7 +132,8 @@ impl Sender {
         Pin::new(&mut self.half).poll_flush(cx)
     }
 
-    /// Sends everything that waits; false if nothing will come behind it.
+    /// Sends everything in the outbox. Returns true if the link stays open, and false if it was hung up and
+    /// has now been shut down.
     async fn all(
         &mut self,
         shared: &Shared,
@@ -128,14 +141,16 @@ impl Sender {
         outbox: &Outbox,
         limited: bool,
     ) -> Result<bool, String> {
-        self.packets(&[]).await.map_err(|e| e.to_string())?; // what was left on the spot
+        // First send whatever is in the buffer: the remainder of a direct write, or a keep-alive.
+        self.packets(&[]).await.map_err(|e| e.to_string())?;
         loop {
             match outbox.take_now(LINK_WRITE_BYTES) {
                 None => return Ok(true),
                 Some(Taken::Bytes(packets)) => {
                     self.idleness.reset();
                     self.packets(&packets).await.map_err(|e| e.to_string())?;
-                    // Pings wait behind a backlog, so the other end cannot answer them yet.
+                    // On a rate-limited link, pings are queued after the backlog, so the peer cannot answer
+                    // them yet. Report progress to keep the link from timing out.
                     if limited && packets.iter().map(Bytes::len).sum::<usize>() >= LINK_WRITE_BYTES {
                         self.progress(shared, link);
                     }
@@ -143,7 +158,7 @@ impl Sender {
                 Some(Taken::Stream(chunks)) => self.stream(shared, link, chunks).await?,
                 Some(Taken::End) => {
                     let limit = Duration::from_millis(LINK_HANGUP_MS);
-                    // It is over either way.
+                    // The link ends whether or not the shutdown succeeds.
                     let _ = timeout(limit, self.half.shutdown()).await;
                     return Ok(false);
                 }
@@ -151,6 +166,8 @@ impl Sender {
         }
     }
 
+    /// Writes and flushes `packets`. Small packets are combined in the buffer, and large ones are written
+    /// without copying.
     async fn packets(&mut self, packets: &[Bytes]) -> io::Result<()> {
         if let [one] = packets {
             self.half.write_all(one).await?;
@@ -176,6 +193,7 @@ impl Sender {
         Ok(())
     }
 
+    /// Sends a stream, producing each chunk only after the previous one has been written.
     async fn stream(&mut self, shared: &Shared, link: LinkId, chunks: Box<dyn Chunks>) -> Result<(), String> {
         let mut chunks = chunks;
         let mut piece = Vec::new();
@@ -201,6 +219,7 @@ impl Sender {
         }
     }
 
+    /// Reports progress to the core loop, at most once every [`LINK_PROGRESS_MS`] milliseconds.
     fn progress(&mut self, shared: &Shared, link: LinkId) {
         if self.told.elapsed() >= Duration::from_millis(LINK_PROGRESS_MS) {
             self.told = Instant::now();

@@ -1,4 +1,4 @@
-//! Links on loopback: a leader's port and learners, ours and hand-made ones.
+//! Tests of links on loopback, with real learners and with learners simulated on raw sockets.
 
 use super::*;
 use crate::config::quorum::{Member, MemberAddress, MemberKind};
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A snapshot of so many bytes ends with `!`.
+/// A fake snapshot store. A snapshot ends at the first `!`, and is invalid if it contains a `?`.
 struct Stages;
 
 struct Staged(u64);
@@ -36,7 +36,7 @@ impl Staging for Staged {
     }
 }
 
-/// Pieces of a stream.
+/// A stream that yields the given chunks.
 struct Pieces(Vec<Vec<u8>>);
 
 impl Chunks for Pieces {
@@ -57,7 +57,8 @@ struct Node {
 }
 
 impl Node {
-    /// Member `me` is on 127.0.0.`me`: the port for observers is the same at all.
+    /// Starts member `me` on `127.0.0.<me>`. Each member needs its own address, because all use the same
+    /// observer port.
     fn start(me: i64, port: u16, observers: u16, members: &Arc<Ensemble>) -> Node {
         let host = format!("127.0.0.{me}");
         let config = LinksConfig {
@@ -79,7 +80,8 @@ impl Node {
         let tell: LinkEvents = Arc::new(move |event| {
             let is_greeting = matches!(&event, LinkEvent::Packets { packets, .. } if packets[0].kind == PacketKind::FollowerInfo);
             drop(sender.send(event));
-            // The test acts on a new link while its thread has not gone on, as on a busy machine.
+            // Stall the link's thread, as a busy machine would, so that the test acts on the new link before
+            // that thread continues.
             if is_greeting {
                 std::thread::sleep(Duration::from_millis(20));
             }
@@ -101,7 +103,7 @@ impl Node {
     }
 
     async fn accepted(&mut self) -> LinkId {
-        let LinkEvent::Accepted { link, .. } = self.event().await else { panic!("nobody came") };
+        let LinkEvent::Accepted { link, .. } = self.event().await else { panic!("expected an Accepted event") };
         let first = self.packets().await;
         assert!(matches!(first[0].kind, PacketKind::FollowerInfo | PacketKind::ObserverInfo));
         link
@@ -125,7 +127,7 @@ impl Node {
     }
 }
 
-/// Leader 1 and learner 2.
+/// Starts two members: 1 to act as the leader and 2 as the learner.
 fn pair() -> (Node, Node) {
     let (leader, learner, observers) = (ports::free(), ports::free(), ports::free());
     let mut ensemble = Ensemble::default();
@@ -155,7 +157,7 @@ fn commit(zxid: i64) -> LinkOut {
     LinkOut::Bytes(Packet::bare(PacketKind::Commit, Zxid(zxid)).to_bytes())
 }
 
-/// A link between both: its number at the leader.
+/// Connects the learner to the leader and returns the link's id on the leader.
 async fn linked(leader: &mut Node, learner: &mut Node, link: LinkId) -> LinkId {
     leader.links.lead(true).unwrap();
     learner.links.dial(link, ServerId(1), Port::Quorum);
@@ -223,7 +225,7 @@ async fn a_link_that_was_hung_up_says_nothing_and_ends_even_if_the_other_end_is_
     })
     .await
     .expect("the link ends");
-    assert!(leader.events.try_recv().is_err(), "nothing follows");
+    assert!(leader.events.try_recv().is_err(), "no event follows a hangup");
 }
 
 #[tokio::test]
@@ -242,7 +244,7 @@ async fn a_snapshot_goes_to_its_staging_place_and_packets_behind_it_follow() {
     );
     assert_eq!(learner.packets().await[0].zxid, Zxid(10));
     assert!(matches!(leader.event().await, LinkEvent::Sent { link } if link == down));
-    // One that is none ends the link, and so does a stream that has no next piece.
+    // An invalid snapshot ends the link, and so does a stream that fails to produce its next chunk.
     leader.links.send(down, LinkOut::Bytes(Packet::bare(PacketKind::Snap, Zxid(11)).to_bytes()));
     leader.links.send(down, LinkOut::Stream(Box::new(Pieces(vec![b"what?".to_vec()]))));
     assert_eq!(learner.packets().await[0].kind, PacketKind::Snap);
@@ -265,7 +267,7 @@ async fn a_link_that_is_held_is_not_read() {
     let mut reading = std::pin::pin!(receiver.run(&shared, link));
     let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
     assert!(reading.as_mut().poll(&mut cx).is_pending());
-    assert!(leader.events.try_recv().is_err(), "it has bytes, and is not read");
+    assert!(leader.events.try_recv().is_err(), "a paused link is not read although data is available");
     leader.links.hold(Some(LinkId(5)));
     assert!(matches!(reading.await, receive::Ended::Other(why) if why.contains("closed")));
     assert_eq!(leader.packets().await[0].zxid, Zxid(1));
@@ -274,19 +276,19 @@ async fn a_link_that_is_held_is_not_read() {
 #[tokio::test]
 async fn a_learner_tries_until_the_leader_opens_its_port() {
     let (mut leader, mut learner) = pair();
-    assert!(TcpStream::connect(("127.0.0.1", leader.port)).await.is_err(), "nobody leads");
+    assert!(TcpStream::connect(("127.0.0.1", leader.port)).await.is_err(), "the port is closed until the member leads");
     learner.links.dial(LinkId(1), ServerId(1), Port::Quorum);
     learner.links.dial(LinkId(3), ServerId(9), Port::Quorum);
     assert_eq!(learner.down().await, "no configuration has server.9");
     leader.links.lead(true).unwrap();
     assert!(matches!(learner.event().await, LinkEvent::Up { link: LinkId(1) }));
     leader.links.lead(false).unwrap();
-    // The port is closed by a thread of the links.
+    // The port is closed asynchronously, on one of the link threads.
     while TcpStream::connect(("127.0.0.1", leader.port)).await.is_ok() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     learner.links.dial(LinkId(5), ServerId(1), Port::Quorum);
-    // The first link may end with the port at which it was made.
+    // Closing the port may also end the first link, so skip its events.
     let why = loop {
         if let LinkEvent::Down { link: LinkId(5), why } = learner.event().await {
             break why;
@@ -306,15 +308,15 @@ async fn observers_come_to_a_follower_at_a_port_of_their_own() {
     let link = follower.accepted().await;
     follower.links.send(link, commit(1));
     assert_eq!(observer.packets().await[0].zxid, Zxid(1));
-    // Nobody but observers; and a quorum port of a member that does not lead stays closed.
+    // The observer port refuses followers, and the follower's quorum port stays closed.
     let mut stranger = TcpStream::connect(("127.0.0.2", follower.observers)).await.unwrap();
     stranger.write_all(&hello(1)).await.unwrap();
     assert_eq!(timeout(LIMIT, stranger.read_to_end(&mut Vec::new())).await.expect("in time").unwrap_or(0), 0);
     assert!(TcpStream::connect(("127.0.0.2", follower.port)).await.is_err());
     follower.links.serve_observers(false).unwrap();
     follower.links.send(link, commit(2));
-    assert_eq!(observer.packets().await[0].zxid, Zxid(2), "a link that stands stands");
-    assert!(follower.events.try_recv().is_err(), "the core heard of the observer alone");
+    assert_eq!(observer.packets().await[0].zxid, Zxid(2), "an established link stays open");
+    assert!(follower.events.try_recv().is_err(), "only the observer was reported");
 }
 
 #[tokio::test]
@@ -324,7 +326,7 @@ async fn the_quorum_port_moves_with_the_server_line() {
     let moved = ports::free();
     let address = MemberAddress { host: "127.0.0.1".to_owned(), quorum_port: moved, election_port: 1 };
     leader.links.move_to(&Member { addresses: vec![address], role: MemberKind::Participant, client: None });
-    assert!(TcpStream::connect(("127.0.0.1", leader.port)).await.is_ok(), "until it leads no more");
+    assert!(TcpStream::connect(("127.0.0.1", leader.port)).await.is_ok(), "the old port stays open while the member leads");
     leader.links.lead(false).unwrap();
     leader.links.lead(true).unwrap();
     assert!(TcpStream::connect(("127.0.0.1", moved)).await.is_ok());
@@ -334,7 +336,7 @@ async fn the_quorum_port_moves_with_the_server_line() {
         }
     })
     .await
-    .expect("the port of before is closed");
+    .expect("the old port is closed");
 }
 
 #[tokio::test]
@@ -403,7 +405,7 @@ async fn strangers_never_reach_the_core() {
     };
     closed(b"GET / HTTP/1.1\r\n\r\n".to_vec()).await;
     closed(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03".to_vec()).await;
-    // A packet that is not the first one, an oversized one, ids that cannot be.
+    // A first packet of the wrong kind, an oversized one, a truncated one, and invalid ids.
     closed(Packet::bare(PacketKind::Ack, Zxid(1)).to_bytes().to_vec()).await;
     let huge = Packet::with(PacketKind::FollowerInfo, Zxid(0), Bytes::from(vec![0; 2000]));
     closed(huge.to_bytes().to_vec()).await;
@@ -412,7 +414,8 @@ async fn strangers_never_reach_the_core() {
     for id in [1, -1, i64::MIN] {
         closed(hello(id).to_vec()).await;
     }
-    // The first that the core hears of is a learner; what it says afterwards ends its own link.
+    // The first connection reported is the valid learner. A later protocol violation ends only the link that
+    // it occurs on.
     let up = LinkId(1);
     let down = linked(&mut leader, &mut learner, up).await;
     assert_eq!(down, LinkId(2));
@@ -463,7 +466,7 @@ async fn links_between_oxkeeper_members_give_signs_of_life_by_themselves() {
     leader.links.send(down, LinkOut::Bytes(ping.to_bytes()));
     assert_eq!(learner.packets().await, [ping]);
 
-    // Neither core sends anything from here on.
+    // From here on, the test sends nothing on either link.
     for (node, own) in [(&mut leader, down), (&mut learner, up)] {
         let event = timeout(LIMIT, node.events.recv()).await.expect("in time");
         assert!(matches!(event, Some(LinkEvent::Progress { link }) if link == own), "{event:?}");

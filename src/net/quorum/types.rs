@@ -1,8 +1,5 @@
-//! What goes out over links, what comes in, and what the storage lends to them.
-//!
-//! # Invariants
-//!
-//! * Whoever holds a [`Charge`] holds up the link that it came over: it is dropped when the packets are handled.
+//! The types through which links communicate with the rest of the server: outgoing data, events and snapshot
+//! storage.
 
 use std::sync::Arc;
 
@@ -12,11 +9,12 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::peer::Packet;
 use crate::types::{LinkId, Zxid};
 
-/// What goes out over a link.
+/// Data to be sent on a link.
 pub enum LinkOut {
-    /// Whole packets, encoded.
+    /// One or more complete, encoded packets.
     Bytes(Bytes),
-    /// Something long, piece by piece: transactions of the log, a snapshot.
+    /// A large amount of data that is produced incrementally, such as transactions from the log or a
+    /// snapshot.
     Stream(Box<dyn Chunks>),
 }
 
@@ -29,34 +27,41 @@ impl std::fmt::Debug for LinkOut {
     }
 }
 
-/// Something long, piece by piece.
+/// Produces the data of a [`LinkOut::Stream`] chunk by chunk.
 pub trait Chunks: Send {
-    /// Appends the next piece, some hundred KiB; false when it was the last one. May block.
+    /// Appends the next chunk, typically a few hundred KiB, to `out`. Returns false if it was the last one.
+    /// This may block.
     ///
     /// # Errors
     ///
-    /// There is no next piece: the link ends with this reason.
+    /// Fails if the chunk cannot be produced. The link is then closed with the error as its reason.
     fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, String>;
 }
 
-/// Where a snapshot that comes over a link goes.
+/// Stores a snapshot as it arrives on a link.
 pub trait Staging: Send {
-    /// Takes as much as it can from the front; true when it is complete and staged: what is left are packets. Bytes
-    /// that it cannot use yet stay. May block.
+    /// Consumes snapshot data from the start of `from`, leaving any bytes that it cannot use yet. This may
+    /// block.
+    ///
+    /// Returns true when the snapshot is complete and staged. The bytes that then remain in `from` belong to
+    /// the packets after the snapshot.
     ///
     /// # Errors
     ///
-    /// It is no snapshot, or there is no room: the link ends with this reason.
+    /// Fails if the data is not a valid snapshot or cannot be stored. The link is then closed with the error
+    /// as its reason.
     fn feed(&mut self, from: &mut BytesMut) -> Result<bool, String>;
 }
 
-/// What the storage lends.
+/// Provides staging areas for incoming snapshots.
 pub trait Store: Send + Sync {
-    /// A snapshot with this zxid begins to come over a link.
+    /// Creates the staging area for a snapshot with this zxid that is starting to arrive on `link`.
     fn receive(&self, link: LinkId, zxid: Zxid) -> Box<dyn Staging>;
 }
 
-/// Keeps the room that packets take up until they are handled.
+/// Counts received packets against their link's limit on unhandled data.
+///
+/// Drop it as soon as the packets have been handled, because the link is not read while the limit is reached.
 #[derive(Debug, Default)]
 pub struct Charge {
     _room: Option<OwnedSemaphorePermit>,
@@ -68,53 +73,49 @@ impl Charge {
     }
 }
 
-/// What links tell.
+/// An event that the links report to the core loop.
 #[derive(Debug)]
 pub enum LinkEvent {
-    /// A connection that was dialled stands.
+    /// An outgoing connection has been established.
     Up {
-        /// Its number.
         link: LinkId,
     },
-    /// A learner has come; its first packet follows.
+    /// A learner has connected. Its first packet follows in the next event for this link.
     Accepted {
-        /// Its number.
         link: LinkId,
-        /// From where and, if it has proven that, as whom; escaped.
+        /// The learner's address and, if it authenticated, its name. The text is escaped for logging.
         from: String,
     },
-    /// A link ended, or could not be made.
+    /// A link has ended, or could not be established.
     Down {
-        /// Its number.
         link: LinkId,
         why: String,
     },
+    /// Packets have arrived.
     Packets {
-        /// Over which link.
         link: LinkId,
-        /// In order.
+        /// The packets, in the order in which they were received.
         packets: Vec<Packet>,
-        /// To be dropped when they are handled.
+        /// Must be dropped when the packets have been handled.
         charge: Charge,
     },
-    /// A stream or a snapshot moves on, in either direction; or a keep-alive or part of a packet has arrived.
+    /// The link is active although it has no packet to deliver: a stream or snapshot has advanced in either
+    /// direction, or a keep-alive or part of a packet has arrived.
     Progress {
-        /// Over which link.
         link: LinkId,
     },
-    /// A [`LinkOut::Stream`] has left, and all that was sent before it.
+    /// A [`LinkOut::Stream`] and everything queued before it have been written to the connection.
     Sent {
-        /// Over which link.
         link: LinkId,
     },
-    /// The snapshot behind a SNAP packet is complete and staged; the packets behind it come next.
+    /// The snapshot that followed a SNAP packet is complete and staged. The packets after it are reported
+    /// next.
     SnapshotReceived {
-        /// Over which link.
         link: LinkId,
         /// The zxid of the SNAP packet.
         zxid: Zxid,
     },
 }
 
-/// Who is told.
+/// The callback that receives [`LinkEvent`]s.
 pub type LinkEvents = Arc<dyn Fn(LinkEvent) + Send + Sync>;

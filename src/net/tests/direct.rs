@@ -1,4 +1,4 @@
-//! The short way out, over real sockets on loopback.
+//! Tests of direct writes, over real sockets on loopback.
 
 use super::echo::{Echo, EchoClient};
 use super::{MAX_FRAME, connect_frame, frame, peer};
@@ -45,7 +45,8 @@ impl Rig {
     }
 }
 
-/// On one thread the task cannot run while the test does not wait: what the socket has, the sender wrote.
+/// On a single-threaded runtime, the connection's task cannot run until the test awaits. If the queue is
+/// empty before that, the reply must have been written directly.
 #[tokio::test]
 async fn an_answer_leaves_without_the_task() {
     let mut rig = Rig::connected().await;

@@ -1,4 +1,4 @@
-//! A service that echoes.
+//! An echo service for the connection tests.
 
 use super::super::*;
 use crate::auth::sasl::Refusal;
@@ -11,9 +11,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Echoes frames. A body that starts with `core` is answered when the test says so;
-/// `late` is taken when it is offered for the third time; `long` is answered with 300 KiB in portions;
-/// `many` is answered with 300 KiB; `bye` ends the connection after its answer.
+/// Echoes each frame, except those whose body starts with one of these keywords:
+///
+/// * `core` is submitted as part of a batch, and is answered only if the test does so.
+/// * `late` is deferred twice and accepted on the third offer.
+/// * `long` is answered with 300 KiB, in chunks.
+/// * `many` is answered with 300 KiB at once.
+/// * `junk` closes the connection without a reply.
+/// * `bye!` closes the connection after the reply.
 #[derive(Default)]
 pub struct Echo {
     pub not_serving: AtomicBool,
@@ -28,7 +33,7 @@ pub struct Echo {
 #[derive(Default)]
 pub struct EchoClient {
     pub outgoing: Mutex<Vec<u8>>,
-    /// The rest of a long answer.
+    /// The part of a long reply that has not been taken yet.
     pub rest: Mutex<Vec<u8>>,
     pub close_after: AtomicBool,
     pub held: AtomicBool,
