@@ -1,12 +1,14 @@
-//! Allocates many short byte strings from a few large blocks.
+//! Allocates many small byte strings from a few large blocks.
 //!
-//! A block is freed with the last of its strings, so this suits only strings with a short life.
+//! A block is freed only when the last string in it is dropped, so the arena is suitable only for short-lived
+//! strings.
 
 use crate::limits::ARENA_BYTES;
 use bytes::{Bytes, BytesMut};
 
 #[derive(Debug)]
 pub(super) struct Arena {
+    /// The unused remainder of the current block.
     room: BytesMut,
 }
 
@@ -15,15 +17,17 @@ impl Arena {
         Arena { room: BytesMut::new() }
     }
 
-    /// Returns the string that `write` appends. `expected` is an estimate of its length.
+    /// Calls `write` with an empty buffer and returns the bytes that it appended. `expected` is an estimate
+    /// of their length and does not have to be exact.
     pub fn make(&mut self, expected: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
+        // A large string gets its own allocation, because it would use up most of a block.
         if expected > ARENA_BYTES / 4 {
             let mut own = BytesMut::with_capacity(expected);
             write(&mut own);
             return own.freeze();
         }
         if self.room.capacity() < expected {
-            // Growing the current block would copy it.
+            // Start a new block, because growing the current one would copy it.
             self.room = BytesMut::with_capacity(ARENA_BYTES);
         }
         write(&mut self.room);
@@ -42,7 +46,7 @@ mod tests {
         let made: Vec<(Vec<u8>, Bytes)> = (0..400usize)
             .map(|i| {
                 let wanted = vec![i as u8; sizes[i % sizes.len()]];
-                // A guess may be wrong either way.
+                // The estimate may be too low or too high.
                 let expected = [wanted.len(), wanted.len() / 2, wanted.len() * 2][i % 3];
                 let bytes = arena.make(expected, |out| out.extend_from_slice(&wanted));
                 (wanted, bytes)

@@ -1,11 +1,14 @@
-//! Reports every write and every refusal to the audit trail.
+//! Reports applied writes and refused requests to the audit trail.
+//!
+//! Each report is a [`Decision`], which the observer turns into an audit record. As in ZooKeeper's
+//! `AuditHelper`, a successful multi gets one record for each part other than a `check`, and a failed multi
+//! gets a single record.
 //!
 //! # Invariants
 //!
-//! * Nothing here runs unless the server audits ([`Shared::audited`]).
-//! * A decision is reported before its reply is queued, so the connection can wait for the record.
-//! * As in ZooKeeper's `AuditHelper`, a successful multi has a record for each part other than a check, and a failed
-//!   multi has one record.
+//! * The node calls this module only if auditing is enabled ([`Shared::audited`]).
+//! * A decision is reported before its reply is queued, so that the connection can hold back the reply until
+//!   the record is on disk.
 
 use super::audited_write::{Asked, Write, mode_of, operation_of, part_of, part_operation, who, with_request};
 use super::conn::Conn;
@@ -20,13 +23,13 @@ use crate::txn::{Record, SubTxn, Txn, TxnHeader, kind};
 use crate::types::SessionId;
 use crate::types::decision::{Decision, Operation, Outcome, Who};
 
-/// The ACL that a transaction is about to replace.
+/// Returns the ACL that a `setACL` transaction is about to replace, or `None` for any other transaction.
 pub(super) fn acl_of(tree: &Tree, txn: &Txn) -> Option<AclList> {
     let Txn::SetAcl { path, .. } = txn else { return None };
     tree.get(path).map(|node| node.acl().clone())
 }
 
-/// Reports an applied transaction. The parts of a successful multi are reported by [`parts_applied`].
+/// Reports an applied transaction. The parts of a successful multi are reported by [`parts_applied`] instead.
 pub(super) fn applied(
     shared: &Shared,
     pending: &Pending,
@@ -42,15 +45,17 @@ pub(super) fn applied(
     let origin = match source {
         Source::Client(origin) => origin,
         Source::Own => return own_delete(shared, record, applied),
-        // The member that the client is connected to records it.
+        // Only the member that the client is connected to knows the user, so that member writes the record.
         Source::Elsewhere | Source::Queued | Source::Resumes(..) => return,
     };
     let Some(asked) = &origin.asked else { return };
+    // Without this, dropping the request would report the write as unconfirmed.
     asked.set_result_recorded();
     let base = base(origin, asked, &record.header);
     let request = || request_of(origin.op, &asked.record);
     match &record.txn {
         Txn::Multi(_) if has_failed(&applied.parts) => failed_multi(shared, origin, base, asked, applied),
+        // `parts_applied` has already reported each part.
         Txn::Multi(_) => {}
         Txn::Error { err } => {
             let code = Code::from_number(*err).unwrap_or(Code::SystemError);
@@ -60,7 +65,10 @@ pub(super) fn applied(
     }
 }
 
-/// Reports the next applied parts of a multi. `told` is their position in the request.
+/// Reports the parts of a multi that have just been applied.
+///
+/// A long multi is applied in several steps. The cursor `told` tracks the position in the client's request
+/// from one call to the next.
 pub(super) fn parts_applied(
     shared: &Shared,
     pending: &Pending,
@@ -71,11 +79,14 @@ pub(super) fn parts_applied(
 ) {
     let header = &pending.record.header;
     let Some(origin) = pending.origin() else {
+        // No local client sent this multi. It is reported only if it deletes the ephemerals of a closing
+        // session.
         if is_portion_of_an_end(header, parts) {
             ephemerals(shared, header, parts.iter().filter_map(deleted), changes);
         }
         return;
     };
+    // A failed multi is reported as a whole by `applied`.
     let Some(asked) = origin.asked.as_ref().filter(|_| !has_failed(results)) else { return };
     let base = base(origin, asked, header);
     for (part, (_, result)) in parts.iter().zip(results) {
@@ -88,17 +99,19 @@ pub(super) fn parts_applied(
     }
 }
 
+/// Returns a decision with the fields that all records of this transaction share: user, operation and zxid.
 fn base<'a>(origin: &Origin, asked: &'a Asked, header: &TxnHeader) -> Decision<'a> {
     let who = who(&origin.conn, &asked.identities);
     Decision { zxid: Some(header.zxid), ..Decision::new(who, operation_of(origin.op), Code::Ok, 0) }
 }
 
-/// All results of a failed multi are errors.
+/// Returns whether a multi failed. Every result of a failed multi is an error, so the first one is enough to
+/// check.
 fn has_failed(results: &[(i32, Applied)]) -> bool {
     results.first().is_some_and(|(of, _)| *of == kind::ERROR)
 }
 
-/// One write that became a transaction, alone or as a part.
+/// Reports a single write, or one part of a successful multi.
 fn done(
     shared: &Shared,
     origin: &Origin,
@@ -117,6 +130,8 @@ fn done(
             tell(&Decision { mode, acl_after, ..told.at(&new.path) });
         }
         Txn::SetAcl { path, acl, .. } => {
+            // The record contains both the ACL that the client sent and the one that was stored. They can
+            // differ, for example because admission expands `auth` entries.
             let asked = match request {
                 Some(Decoded::SetAcl { acl, .. }) => acl,
                 _ => acl,
@@ -129,9 +144,11 @@ fn done(
     }
 }
 
-/// A failed multi is one decision. It names [`AUDITED_PARTS`] parts at most, up to the one that failed.
+/// Reports a failed multi as a single decision, which lists at most [`AUDITED_PARTS`] parts. The list always
+/// includes the part that failed.
 fn failed_multi(shared: &Shared, origin: &Origin, base: Decision<'_>, asked: &Asked, applied: &Applied) {
     let codes = || applied.parts.iter().map(|(_, result)| result.code);
+    // The parts before the failed one have the code `Ok`, and those after it have `RuntimeInconsistency`.
     let culprit = codes().enumerate().find(|(_, c)| !matches!(c, Code::Ok | Code::RuntimeInconsistency));
     let (at, code) = culprit.unwrap_or((0, Code::RuntimeInconsistency));
     let first = (at + 1).saturating_sub(AUDITED_PARTS);
@@ -143,7 +160,10 @@ fn failed_multi(shared: &Shared, origin: &Origin, base: Decision<'_>, asked: &As
     shared.decided(Some(&origin.conn), &decision);
 }
 
-/// ZooKeeper finds the mode of a part by its final path, and records none for TTL parts.
+/// Returns whether ZooKeeper's audit log would show the create mode for this part of a multi.
+///
+/// ZooKeeper looks up the mode by the znode's final path, so it finds none for a sequential create. It does
+/// not record one for a TTL create either.
 fn tells_mode(txn: &Txn, request: &Decoded<'_>) -> bool {
     match (txn, request) {
         (_, Decoded::Create { kind: CreateKind::Ttl(_), .. }) => false,
@@ -152,13 +172,15 @@ fn tells_mode(txn: &Txn, request: &Decoded<'_>) -> bool {
     }
 }
 
-/// Reports a failed write from its request, since an error transaction has no details.
+/// Reports a failed request. The details come from the request, because an error transaction contains only
+/// the code.
 fn failed(shared: &Shared, conn: &Conn, base: Decision<'_>, request: Option<&Decoded<'_>>, code: Code) {
     let decision = Decision { code, outcome: Outcome::of(code), ..base };
     shared.decided(Some(conn), &request.map_or(decision, |request| with_request(decision, request)));
 }
 
-/// If `request` is a write, describes it for the record that has to precede it.
+/// Calls `report` with the audit decisions that must be recorded before `request` is passed to the node. Does
+/// nothing if the request is neither a write nor a `closeSession`.
 pub fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>)) {
     let Some(op) = request.op.filter(|op| op.is_ordered() && *op != OpCode::Sync) else { return };
     let write = Write {
@@ -175,18 +197,20 @@ pub fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>)) {
 pub(super) fn refused(shared: &Shared, request: &Request, code: Code) {
     let Some(op) = request.op else { return };
     let base = Decision::new(who(&request.conn, &request.identities), operation_of(op), code, 0);
+    // A refused write or `sync` is always reported. For any other request, it depends on the error.
     if !op.is_ordered() && !base.is_audited() {
         return;
     }
     failed(shared, &request.conn, base, request_of(op, &request.record).as_ref(), code);
 }
 
-/// What was asked. A multi has no path, mode or ACL of its own, and may be long: it is not read.
+/// Decodes a request for its audit record. Returns `None` for a multi or a multi-read, which has no path,
+/// mode or ACL of its own and can be expensive to decode.
 fn request_of(op: OpCode, record: &[u8]) -> Option<Decoded<'_>> {
     if matches!(op, OpCode::Multi | OpCode::MultiRead) { None } else { Decoded::of_record(op, record) }
 }
 
-/// A read got no answer. It is recorded only if it was denied.
+/// Reports a read that failed, but only if it failed because access was denied.
 pub(super) fn refused_read(shared: &Shared, ask: &Ask<'_>, path: &str, code: Code) {
     denied_read(shared, ask, path, code, &[]);
 }
@@ -207,12 +231,15 @@ fn denied_read(shared: &Shared, ask: &Ask<'_>, path: &str, code: Code, extra: &[
     }
 }
 
-/// The denied parts of one request that reads many znodes. The first [`AUDITED_PARTS_PER_RECORD`] are recorded one by
-/// one, and one more record counts the rest.
+/// Counts the denied parts of a request that reads many znodes.
+///
+/// The first [`AUDITED_PARTS_PER_RECORD`] denied parts get one record each. A final record gives the number
+/// of the remaining ones.
 #[derive(Debug, Default)]
 pub(super) struct DeniedParts(usize);
 
 impl DeniedParts {
+    /// Reports a part that failed with `code`, if that code means that access was denied.
     pub fn refused(&mut self, shared: &Shared, part: &Ask<'_>, path: &str, code: Code) {
         if Outcome::of(code) == Outcome::Denied {
             self.0 += 1;
@@ -222,7 +249,8 @@ impl DeniedParts {
         }
     }
 
-    /// The request has no more parts.
+    /// Reports how many denied parts got no record of their own. Call this after the last part of the
+    /// request.
     pub fn finish(&mut self, shared: &Shared, request: &Ask<'_>) {
         let omitted = std::mem::take(&mut self.0).saturating_sub(AUDITED_PARTS_PER_RECORD);
         if omitted > 0 {
@@ -231,8 +259,10 @@ impl DeniedParts {
     }
 }
 
-/// Reports the ephemerals that were deleted with their session, in order. A path that the transaction lists but that
-/// no longer existed is reported as failed (`DataTree.deleteNodes`).
+/// Reports the ephemerals that were deleted when their session closed, in the order of deletion.
+///
+/// `listed` yields the paths that the transaction names. A listed path that no longer existed is reported as
+/// a failed delete, as in ZooKeeper's `DataTree.deleteNodes`.
 pub(super) fn ephemerals<'p>(
     shared: &Shared,
     header: &TxnHeader,
@@ -247,15 +277,19 @@ pub(super) fn ephemerals<'p>(
     };
     let mut gone =
         changes.iter().filter(|change| change.kind == EventKind::Deleted).map(|c| &*c.path).peekable();
+    // The tree deletes the listed paths first and in order, so a single pass matches them with the changes.
     for path in listed {
         let done = gone.next_if(|gone| *gone == path).is_some();
         tell(path, if done { Code::Ok } else { Code::NoNode });
     }
+    // The remaining deletions are ephemerals that the transaction did not list.
     gone.for_each(|path| tell(path, Code::Ok));
 }
 
-/// Whether a leader of an earlier release made these deletes for a closing session with many ephemerals. The xids of
-/// clients begin at 1.
+/// Returns whether this multi is a batch of deletes for a closing session. Leaders of earlier Oxkeeper
+/// releases wrote such batches when a session had many ephemerals.
+///
+/// A batch has a session id but the xid 0, whereas clients number their requests from 1.
 fn is_portion_of_an_end(header: &TxnHeader, parts: &[SubTxn]) -> bool {
     header.client_id != 0 && header.cxid == 0 && parts.iter().all(|part| deleted(part).is_some())
 }
@@ -264,7 +298,7 @@ fn deleted(part: &SubTxn) -> Option<&str> {
     if let Txn::Delete { path } = &part.txn { Some(path) } else { None }
 }
 
-/// Reports the server's own delete of a container or an expired TTL node.
+/// Reports that the server itself deleted an empty container or an expired TTL znode.
 fn own_delete(shared: &Shared, record: &Record, applied: &Applied) {
     if let Txn::Delete { path } = &record.txn {
         let zxid = Some(record.header.zxid);

@@ -1,12 +1,14 @@
-//! Audit records of a write whose result is not known.
+//! Audit records for writes whose result is not known.
 //!
-//! Only the member that a client is connected to knows its user: a transaction carries just the session and the xid.
-//! That member normally records the write when it applies it. But a write can also be committed after the member has
-//! lost its leader or has been killed, and two kinds of record cover those cases:
+//! A transaction identifies its client only by session id and xid, so only the member that the client is
+//! connected to knows the user. That member normally records a write when it applies the transaction.
+//! However, a write can still be committed after the member has lost its leader or has been killed. Two kinds
+//! of record cover these cases:
 //!
-//! * [`Operation::WriteRequest`] is made before the write reaches the node. With `audit.required` the server lets the
-//!   write proceed only when this record is on disk.
-//! * [`Operation::WriteUnconfirmed`] is made when the node gives up waiting for a write that it has proposed or forwarded.
+//! * [`Operation::WriteRequest`] is recorded before the write reaches the node. With `audit.required`, the
+//!   write does not proceed until this record is on disk.
+//! * [`Operation::WriteUnconfirmed`] is recorded when the node stops waiting for a write that it has proposed
+//!   or forwarded.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,7 +25,7 @@ use crate::proto::{MultiCursor, OpCode, Request as Decoded};
 use crate::types::CreateMode;
 use crate::types::decision::{Decision, Operation, Outcome, Part, Who};
 
-/// The operation that an op code asks for.
+/// Returns the operation under which a request with this op code is audited.
 pub fn operation_of(op: OpCode) -> Operation {
     match op {
         OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => Operation::Create,
@@ -54,11 +56,12 @@ pub fn operation_of(op: OpCode) -> Operation {
     }
 }
 
-/// Whose request it is.
+/// Describes the client for an audit record: its session, address and identities.
 pub(super) fn who<'a>(conn: &Conn, identities: &'a Identities) -> Who<'a> {
     Who { session: Some(conn.session_id()), address: Some(conn.peer.ip()), identities, ..Who::default() }
 }
 
+/// Returns the operation under which a part of a multi is audited.
 pub(super) fn part_operation(request: &Decoded<'_>) -> Operation {
     match request {
         Decoded::Create { .. } => Operation::Create,
@@ -79,7 +82,7 @@ pub(super) fn part_of<'a>(request: &'a Decoded<'_>, code: Code) -> Part<'a> {
     Part { operation: part_operation(request), path: request.path().unwrap_or_default(), code }
 }
 
-/// Adds the path, the mode and the ACL that a request asks for.
+/// Adds the path, create mode and ACL from `request` to the decision.
 pub(super) fn with_request<'a>(decision: Decision<'a>, request: &'a Decoded<'_>) -> Decision<'a> {
     let acl = if let Decoded::SetAcl { acl, .. } = request { Some(acl.as_slice()) } else { None };
     Decision { path: request.path(), mode: mode_of(request), acl, ..decision }
@@ -96,7 +99,8 @@ pub(super) struct Write<'a> {
 }
 
 impl Write<'_> {
-    /// Describes what the client asked for, as one decision of `kind`, or as several for a long multi.
+    /// Reports the request as a decision with the operation `kind`. A multi is split into as many decisions
+    /// as its parts need.
     pub fn describe(&self, kind: Operation, mut report: impl FnMut(&Decision<'_>)) {
         let cxid = format!("{:#x}", self.xid);
         let extra = [("request", operation_of(self.op).record_name()), ("cxid", cxid.as_str())];
@@ -109,9 +113,11 @@ impl Write<'_> {
         report(&request.as_ref().map_or(base, |request| with_request(base, request)));
     }
 
+    /// Reports the parts of a multi, at most `AUDITED_PARTS_PER_RECORD` per decision. `check` parts are left
+    /// out because they change nothing.
     fn describe_parts(&self, base: Decision<'_>, mut report: impl FnMut(&Decision<'_>)) {
         let mut cursor = MultiCursor::default();
-        // A malformed multi has no effect, so the parts after the error do not matter.
+        // A malformed multi has no effect, so it is safe to stop at the first part that cannot be decoded.
         let mut changes = std::iter::from_fn(|| cursor.next(self.record).ok().flatten())
             .map(|part| part.request)
             .filter(|request| part_operation(request) != Operation::Check)
@@ -127,13 +133,14 @@ impl Write<'_> {
     }
 }
 
-/// A write that was proposed or forwarded, kept until its result is recorded.
+/// A proposed or forwarded write whose result still has to be audited.
 ///
-/// There are many ways for the node to give up on a request. Recording on drop covers all of them.
+/// Dropping this value before [`AuditedWrite::set_result_recorded`] was called reports the write as
+/// unconfirmed. The node can abandon a request in many places, and reporting in `Drop` covers all of them.
 pub(super) struct Asked {
     /// The bytes after the request header.
     pub record: Bytes,
-    /// What the connection had proven when the request arrived.
+    /// The connection's identities when the request arrived.
     pub identities: Identities,
     conn: Arc<Conn>,
     op: OpCode,
@@ -143,7 +150,7 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    /// `None` if there is no audit log, or if the request closes a session: that has records of its own.
+    /// Returns `None` if auditing is disabled, or for a `closeSession`, which is audited separately.
     #[inline]
     pub fn new(
         shared: &Shared,
@@ -166,6 +173,7 @@ impl Asked {
         })
     }
 
+    /// Prevents the write from being reported as unconfirmed when this value is dropped.
     pub fn set_result_recorded(&self) {
         self.has_result.store(true, Ordering::Relaxed);
     }
@@ -191,6 +199,6 @@ impl Drop for Asked {
 
 impl std::fmt::Debug for Asked {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Asked").field("op", &self.op).field("xid", &self.xid).finish_non_exhaustive()
+        f.debug_struct("AuditedWrite").field("op", &self.op).field("xid", &self.xid).finish_non_exhaustive()
     }
 }

@@ -1,8 +1,6 @@
-//! What a node has to know of the configuration.
+//! The settings that a node needs.
 //!
-//! # Invariants
-//!
-//! * Resolved once at start: nothing here is looked up by name on the way of a request.
+//! They are resolved once at startup, so that handling a request never has to look up a setting by name.
 
 use super::subtree_limits::SubtreeLimits;
 use crate::auth::Providers;
@@ -14,66 +12,74 @@ use crate::tree::TreeConfig;
 use crate::types::{ServerId, mutant};
 use std::time::Duration;
 
-/// Settings of a replica, resolved.
+/// The resolved settings of a replica.
 #[derive(Clone, Debug)]
 pub struct ReplicaConfig {
-    /// Server id in the top byte of session ids: its low eight bits (1 on a standalone server, as in ZooKeeper).
+    /// The top byte of the session ids that this server creates. It is the low eight bits of the server id,
+    /// or 1 on a standalone server, as in ZooKeeper.
     pub server_id: u8,
-    /// tickTime.
+    /// `tickTime`.
     pub tick: Duration,
-    /// The counter before which a leader steps down: `leader.epochEnd`, by default the end of its range.
+    /// `leader.epochEnd`: a leader steps down rather than use this value of the zxid counter. The default is
+    /// the end of the counter's range.
     pub epoch_end: u32,
-    /// Smallest session time-out, ms.
+    /// The minimum session timeout, in milliseconds.
     pub min_session_timeout: i32,
-    /// Largest session time-out, ms.
+    /// The maximum session timeout, in milliseconds.
     pub max_session_timeout: i32,
-    /// `jute.maxbuffer`, which is also the longest reply that a client with the same setting reads.
+    /// `jute.maxbuffer`: the maximum size of a request, in bytes. It is also the largest reply that a client
+    /// with the same setting accepts.
     pub max_request: usize,
-    /// The longest transaction that ZooKeeper reads from a log or from its leader with the same settings.
+    /// The size of the largest transaction that a ZooKeeper server with the same settings accepts from its
+    /// log or its leader.
     pub max_transaction: usize,
-    /// Digests, extended types.
+    /// The settings of the tree, such as whether digests and extended znode types are enabled.
     pub tree: TreeConfig,
     /// `enforceQuota`.
     pub enforce_quota: bool,
-    /// Limits by path of `limit.<name>.*`.
+    /// The size limits that `limit.<name>.*` sets on subtrees.
     pub subtree_limits: SubtreeLimits,
     /// `compatibleErrorCodes`.
     pub error_codes: ErrorCodes,
-    /// `closeSessionTxn.enabled`.
+    /// `closeSessionTxn.enabled`: whether the transaction that closes a session lists its ephemerals.
     pub close_session_paths: bool,
     /// `reconfigEnabled`.
     pub reconfig_enabled: bool,
-    /// `localSessionsEnabled`: new sessions are known to their server alone. Not on a standalone
-    /// server, as in ZooKeeper: its sessions survive its restart.
+    /// `localSessionsEnabled`: whether a new session is known only to the server that created it. As in
+    /// ZooKeeper, this is always false on a standalone server, whose sessions survive a restart.
     pub local_sessions: bool,
-    /// `localSessionsUpgradingEnabled`: a local session may make ephemerals, and is the ensemble's then.
+    /// `localSessionsUpgradingEnabled`: whether a local session may create ephemerals, which upgrades it to a
+    /// global session.
     pub local_sessions_upgrade: bool,
     /// `readonlymode.enabled`: reads are served while there is no leader.
     pub read_only_mode: bool,
     /// `linearizableSync`: a sync is answered only after a quorum has confirmed the leader.
     pub linearizable_sync: bool,
-    /// The most digest identities that a connection may add.
+    /// The maximum number of `digest` identities per connection.
     pub max_digest_identities: usize,
-    /// Schemes.
+    /// The enabled authentication schemes and their settings.
     pub providers: Providers,
-    /// What every session has to prove before it may ask for anything.
+    /// The authentication that a client must complete before its requests are served.
     pub enforcement: Enforcement,
     /// `znode.container.checkIntervalMs`.
     pub container_interval: Duration,
-    /// Shortest distance of two container or TTL deletes.
+    /// The minimum interval between two deletions of containers or TTL znodes.
     pub container_spacing: Duration,
-    /// `znode.container.maxNeverUsedIntervalMs`, 0 is never.
+    /// `znode.container.maxNeverUsedIntervalMs`. With 0, containers that never had a child are not deleted.
     pub container_never_used_ms: i64,
-    /// Notifications that one step queues for one transaction.
+    /// The maximum number of notifications that one step queues for one transaction.
     pub events_at_once: usize,
-    /// Parts of a multi, or ephemerals of a closing session, that one step admits or applies.
+    /// The maximum number of parts of a multi, or ephemerals of a closing session, that one step admits or
+    /// applies.
     pub parts_at_once: usize,
-    /// `leader.ackLoggingFrequency`: every how many proposals an acknowledgement is measured; `None` is never.
+    /// `leader.ackLoggingFrequency`: acknowledgement latency is measured for one in this many proposals.
+    /// `None` disables the measurement.
     pub ack_every: Option<u32>,
 }
 
 impl ReplicaConfig {
-    /// [`ReplicaConfig::parts_at_once`], or no bound under this mutant.
+    /// Returns [`ReplicaConfig::parts_at_once`], or a practically unlimited size if the mutant (a defect that
+    /// tests inject) named `unbounded_by` is active.
     #[inline]
     pub(super) fn portion(&self, unbounded_by: &'static str) -> usize {
         if mutant::on(unbounded_by) { u32::MAX as usize } else { self.parts_at_once }
@@ -92,7 +98,8 @@ impl ReplicaConfig {
         }
     }
 
-    /// Resolves the settings of a standalone server. `hash_seed` is entropy from the I/O layer.
+    /// Resolves the settings of a standalone server. `hash_seed` is a random number that the I/O layer
+    /// supplies.
     pub fn standalone(s: &Settings, hash_seed: u64) -> ReplicaConfig {
         let tick = u64::try_from(s.session.tick_time).unwrap_or(1).max(1);
         ReplicaConfig {
@@ -143,7 +150,8 @@ impl ReplicaConfig {
 fn providers(s: &Settings) -> Providers {
     let auth = &s.auth;
     let class = |name: &str| auth.auth_providers.values().any(|c| c.ends_with(name));
-    // Java's key registers the scheme; keys that only a SASL login makes sense of do, too.
+    // In ZooKeeper, the `sasl` scheme is enabled by registering its provider class. Oxkeeper also enables it
+    // when a setting is present that makes sense only with SASL.
     let sasl = class("SASLAuthenticationProvider")
         || auth.kerberos_keytab.is_some()
         || auth.session_require_client_sasl_auth;

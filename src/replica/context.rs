@@ -1,4 +1,4 @@
-//! What the node lends to its parts for the duration of one input or one step.
+//! The state that the node lends to its components while it handles one input or runs one step.
 
 use super::conn::Conn;
 use super::input::StorageState;
@@ -12,8 +12,10 @@ use super::work::WorkMeter;
 use crate::types::Now;
 use std::sync::Arc;
 
-/// The state that admission, applying and expiry all work on. None of these fields has unfinished work that needs
-/// another one, and none calls back into the parts.
+/// Borrows of the state that admission, applying and expiry have in common.
+///
+/// None of these fields has unfinished work that depends on another field, and none calls back into the
+/// components. A component can therefore use them at any point.
 pub(super) struct Context<'a> {
     pub shared: &'a Shared,
     pub role: &'a mut RoleState,
@@ -26,7 +28,7 @@ pub(super) struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// See [`Wakeups::finish_flight`].
+    /// See [`Wakeups::finish_request`].
     #[inline]
     pub fn finish_flight(&mut self, conn: &Arc<Conn>) {
         self.wakeups.finish_flight(self.shared, conn);
@@ -37,8 +39,8 @@ impl Context<'_> {
         self.wakeups.drop_conn(self.shared, conn, why);
     }
 
-    /// Gives up the request that waits for a transaction, if there is one. Its connection is closed, because
-    /// the client must not get later replies without this one.
+    /// Abandons the client request, if any, that is waiting for a transaction. The client's connection is
+    /// closed, because it must not receive later replies when this one is missing.
     pub fn abandon(&mut self, source: Source) {
         if let Some(conn) = source.into_conn() {
             conn.close_after_flush();
@@ -47,14 +49,17 @@ impl Context<'_> {
     }
 }
 
-/// The connections whose tasks have something new to do. The I/O layer wakes each of them once per batch of inputs, so
-/// that many replies share one write to the socket.
+/// The connections whose tasks need to be woken.
+///
+/// The I/O layer wakes each of them once per batch of inputs, so that many replies share one write to the
+/// socket.
 #[derive(Default)]
 pub(super) struct Wakeups {
     conns: Vec<Arc<Conn>>,
 }
 
 impl Wakeups {
+    /// Schedules a wake-up for the connection, unless one is already scheduled.
     #[inline]
     pub fn add(&mut self, conn: &Arc<Conn>) {
         if conn.mark_touched() {
@@ -62,7 +67,8 @@ impl Wakeups {
         }
     }
 
-    /// Takes over connections for which the caller has called [`Conn::mark_touched`].
+    /// Moves `conns` into the list. The caller must already have called [`Conn::mark_for_wakeup`] on each of
+    /// them.
     pub fn append_marked(&mut self, conns: &mut Vec<Arc<Conn>>) {
         self.conns.append(conns);
     }
@@ -71,8 +77,8 @@ impl Wakeups {
         into.append(&mut self.conns);
     }
 
-    /// Takes a request off the counts of those in flight, whether it was answered or not. The connection is woken,
-    /// because it may have stopped reading until then.
+    /// Removes a request from the counts of requests in flight, whether or not it was answered. The
+    /// connection is woken, because its task may have stopped reading while it waited for this request.
     #[inline]
     pub fn finish_flight(&mut self, shared: &Shared, conn: &Arc<Conn>) {
         shared.end_flight(conn);
@@ -80,7 +86,7 @@ impl Wakeups {
         self.add(conn);
     }
 
-    /// Closes a connection after the bytes that are already queued for it.
+    /// Closes a connection once its queued bytes have been sent, and reports the reason to the observer.
     pub fn drop_conn(&mut self, shared: &Shared, conn: &Arc<Conn>, why: &'static str) {
         shared.note(&Event::Dropped { conn, why });
         conn.close_after_flush();

@@ -1,19 +1,21 @@
-//! Compares the tree with the digests that a leader recorded in its transactions.
+//! Compares the tree's digest with the digests that a leader recorded in its transactions.
 //!
-//! A ZooKeeper leader (3.6 and later) predicts each digest from the changes that it has proposed but not yet applied.
-//! It files a write to the root under `/`, and the root's change as the parent of a top-level znode under the empty
-//! path. While both are pending, one does not see the other and the predicted digest is wrong, although every tree is
-//! right. Each later prediction builds on the previous one, so it is wrong by the same offset. The error disappears as
-//! soon as the leader has nothing pending, because it then starts from its tree again.
+//! A plain comparison would raise false alarms, because a ZooKeeper leader (3.6 and later) sometimes records
+//! a wrong digest. It predicts each digest from the changes that it has proposed but not yet applied. It
+//! stores a pending write to the root under the key `/`, but a pending change to the root as the parent of a
+//! top-level znode under the empty string. While both are pending, neither sees the other, so the predicted
+//! digest is wrong although every server's tree is correct. Each later prediction builds on the previous one
+//! and is wrong by the same offset. The error disappears once the leader has no pending changes, because it
+//! then predicts from its tree again.
 //!
-//! A mismatch is attributed to the leader only if it has exactly this shape:
+//! A mismatch is treated as such a *misprediction* only if all of these conditions hold:
 //!
 //! * It begins within [`MISPREDICTION_MS`] of a write to the root's data or ACL.
-//! * The offset appears, and changes, only at transactions that change the root.
-//! * It ends within [`MISPREDICTION_MS`].
+//! * The offset appears or changes only at transactions that change the root.
+//! * It lasts no longer than [`MISPREDICTION_MS`].
 //!
-//! A tree that really differs breaks one of these rules, at the latest the third. Times are those in the transactions,
-//! so replaying a log gives the same verdicts as following the leader did.
+//! A tree that has really diverged violates at least the last condition. All times are taken from the
+//! transactions, so replaying a log gives the same results as following the leader did.
 
 use crate::limits::MISPREDICTION_MS;
 use crate::tree::Tree;
@@ -23,7 +25,8 @@ use crate::txn::{Record, Txn};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Verdict {
     Equal,
-    /// The recorded digest is wrong in the way that the module describes, and says nothing about the tree.
+    /// The leader mispredicted the digest (see the module documentation), so the mismatch says nothing about
+    /// the tree.
     Mispredicted,
     Different,
 }
@@ -31,12 +34,12 @@ pub(super) enum Verdict {
 /// The outcome of the previous comparison.
 #[derive(Clone, Copy, Debug, Default)]
 enum Previous {
-    /// There was none, so a misprediction may already be in progress.
+    /// Nothing has been compared yet, so a misprediction may already be in progress.
     #[default]
     Unknown,
     Equal,
     Mispredicted {
-        /// The recorded digest minus the tree's.
+        /// The recorded digest minus the tree's digest.
         offset: i64,
         /// Time of the first transaction with a wrong digest.
         since: i64,
@@ -44,16 +47,18 @@ enum Previous {
     Different,
 }
 
-/// Follows one sequence of transactions.
+/// Checks the digests of one sequence of transactions, which must be passed in order.
 #[derive(Debug, Default)]
 pub(super) struct DigestCheck {
     previous: Previous,
-    /// Time of the last change of the root's ACL. The root's stat has a time only for its data.
+    /// The time of the last change to the root's ACL. It is tracked here because the root's stat records only
+    /// when its data changed.
     root_acl_time: Option<i64>,
 }
 
 impl DigestCheck {
-    /// Takes note of an applied transaction, whether or not its digest is compared.
+    /// Records an applied transaction. Call this for every transaction with a digest, even if that digest is
+    /// not compared.
     pub fn observe(&mut self, record: &Record) {
         if sets_root_acl(&record.txn) {
             self.root_acl_time = Some(record.header.time);
@@ -68,7 +73,10 @@ impl DigestCheck {
             return Verdict::Equal;
         }
         let time = record.header.time;
+        // If the mismatch fits the pattern of a misprediction, find the time at which that began.
         let since = match self.previous {
+            // The misprediction may have begun before the first comparison, so this transaction does not have
+            // to change the root.
             Previous::Unknown if self.was_root_written_near(time, tree) => Some(time),
             Previous::Equal if changes_root(&record.txn) && self.was_root_written_near(time, tree) => {
                 Some(time)
@@ -80,6 +88,7 @@ impl DigestCheck {
             }
             _ => None,
         };
+        // A mismatch that lasts too long is a real difference.
         if let Some(since) = since.filter(|since| is_near(*since, time)) {
             self.previous = Previous::Mispredicted { offset, since };
             Verdict::Mispredicted
@@ -91,12 +100,14 @@ impl DigestCheck {
 
     fn was_root_written_near(&self, time: i64, tree: &Tree) -> bool {
         let root = tree.get("/").map(|root| root.persisted());
+        // An `mzxid` of 0 means that the root's data has never been written.
         let data_time = root.filter(|stat| stat.mzxid != 0).map(|stat| stat.mtime);
         [data_time, self.root_acl_time].into_iter().flatten().any(|written| is_near(written, time))
     }
 }
 
-/// The leader's wall clock may be set back, so the order of the two times does not matter.
+/// Returns whether two times are at most `MISPREDICTION_MS` apart, in either order, because the leader's wall
+/// clock can be set back.
 fn is_near(one: i64, other: i64) -> bool {
     one.abs_diff(other) <= MISPREDICTION_MS
 }
@@ -116,7 +127,7 @@ fn changes_root(txn: &Txn) -> bool {
         Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => path == "/",
         Txn::Create(new) | Txn::CreateTtl(new, _) | Txn::CreateContainer(new) => is_top_level(&new.path),
         Txn::Delete { path } => is_top_level(path),
-        // A close without a list may have deleted any ephemeral.
+        // If the transaction does not list its ephemerals, any of them could have been a top-level znode.
         Txn::CloseSession { paths } => {
             paths.as_ref().is_none_or(|paths| paths.iter().any(|path| is_top_level(path)))
         }
@@ -148,7 +159,8 @@ mod tests {
         Txn::CloseSession { paths: Some(vec![path.to_owned()]) }
     }
 
-    /// The verdict on the last of these transactions, each with its time and the error of its digest.
+    /// Applies the transactions and returns the verdict for the last one. Each comes with its time and the
+    /// offset that is added to its correct digest.
     fn verdict(history: &[(Txn, i64, i64)]) -> Verdict {
         let mut tree = Tree::new(TreeConfig::default());
         let mut check = DigestCheck::default();

@@ -1,14 +1,15 @@
-//! What happens when the tree differs from a transaction's digest.
+//! Decides what to do when the tree does not match a transaction's digest.
 //!
-//! A member stops serving at that transaction, keeps the evidence, and fetches a snapshot from its leader. A standalone
-//! server only reports the difference, as ZooKeeper does, because no other copy of its data exists.
+//! A member of an ensemble stops serving at that transaction, saves the evidence, and fetches a snapshot from
+//! its leader. A standalone server has no other copy of its data, so it only reports the mismatch, as
+//! ZooKeeper does.
 //!
-//! # Invariants
+//! There are two exceptions:
 //!
-//! * A snapshot that was streamed under traffic is fuzzy until the leader says that the learner is up to date. Digests
-//!   are not compared before that.
-//! * If a member differs again before its new state has ever matched a digest, another snapshot would not help. It
-//!   reports the difference and serves, as ZooKeeper does.
+//! * A snapshot that the leader streams while it applies writes is fuzzy: it may already contain some later
+//!   transactions. Digests are not compared until the leader has declared the learner up to date.
+//! * If the tree mismatches again before the new snapshot has matched even one digest, another snapshot would
+//!   not help. The member then reports the mismatch and keeps serving, as ZooKeeper does.
 
 use super::digest_check::{DigestCheck, Verdict};
 use super::observe::Event;
@@ -19,28 +20,29 @@ use crate::txn::{DIGEST_VERSION, Record};
 use crate::types::{Zxid, mutant};
 use std::fmt::{self, Write as _};
 
-/// The evidence of a difference.
+/// The evidence that this member's tree has diverged from the ensemble's.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Divergence {
-    /// After this transaction.
+    /// The transaction after which the digests differed.
     pub zxid: Zxid,
-    /// The tree's digest that the leader computed.
+    /// The digest that the leader recorded in the transaction.
     pub recorded: i64,
-    /// The tree's digest here.
+    /// The digest of the local tree.
     pub computed: i64,
-    /// The last transaction after which both were equal, if there was one.
+    /// The last transaction after which the digests matched, if any.
     pub agreed: Option<Zxid>,
-    /// The transaction: header, body and digest, as in the log.
+    /// The encoded transaction as it appears in the log: header, body and digest.
     pub transaction: Vec<u8>,
 }
 
 impl Divergence {
-    /// The file that keeps it, in Oxkeeper's own folder beside the data.
+    /// Returns the name of the report file, which is saved in `dataLogDir/oxkeeper`.
     pub fn file_name(&self) -> String {
         format!("divergence.{:x}", self.zxid.0)
     }
 
-    /// What the file holds: everything that is known, and the transaction's bytes in hexadecimal.
+    /// Returns the contents of the report file: a description, followed by the transaction's bytes in
+    /// hexadecimal.
     pub fn report(&self) -> String {
         let mut text = format!("{self}\ntransaction ");
         for byte in &self.transaction {
@@ -62,29 +64,37 @@ impl fmt::Display for Divergence {
     }
 }
 
-/// How far this member's tree is to be trusted.
+/// Tracks whether this member's tree is known to match the ensemble's.
 #[derive(Debug, Default)]
 pub(super) struct DigestState {
+    /// Whether the tree came from a snapshot that may be fuzzy, and the leader has not yet declared this
+    /// member up to date.
     fuzzy: bool,
     /// The last transaction that the fuzzy snapshot may already contain.
     fuzzy_upto: Zxid,
+    /// The last transaction after which the digests matched.
     agreed: Option<Zxid>,
     check: DigestCheck,
-    /// Only the first misprediction is logged, because a client can cause any number of them.
+    /// Whether a misprediction has been logged. Only the first one is, because ordinary client writes can
+    /// cause any number of them.
     misprediction_reported: bool,
+    /// Whether the tree has been replaced because of an earlier divergence.
     relearned: bool,
+    /// Set when the tree has diverged.
     lost: Option<Box<Divergence>>,
 }
 
 impl DigestState {
     /// Checks the tree after `record` was applied. Returns false if the node must stop applying and serving.
     pub fn verify(&mut self, shared: &Shared, role: &RoleState, store: &Store, record: &Record) -> bool {
+        // A digest of another version cannot be compared with the tree's.
         let Some(recorded) = record.digest.filter(|d| d.version == DIGEST_VERSION) else { return true };
         if !shared.config.tree.digest {
             return true;
         }
         let zxid = record.header.zxid;
         self.check.observe(record);
+        // A fuzzy snapshot may already contain later transactions, so a mismatch would mean nothing yet.
         if self.fuzzy || zxid <= self.fuzzy_upto {
             return true;
         }
@@ -112,26 +122,28 @@ impl DigestState {
         self.lost.as_deref()
     }
 
-    /// Whether the tree has diverged.
     pub fn is_lost(&self) -> bool {
         self.lost.is_some()
     }
 
-    /// The tree was replaced by one that may be fuzzy.
+    /// Resets the state after the tree was replaced by one that may be fuzzy.
     pub fn replaced(&mut self) {
         let relearned = self.relearned || self.lost.is_some();
         *self = DigestState { fuzzy: true, relearned, ..DigestState::default() };
     }
 
-    /// The tree is exact after `committed`, which may not be applied yet.
+    /// Records that the tree is no longer fuzzy once `committed` has been applied. That transaction may still
+    /// be in the pipeline.
     pub fn exact(&mut self, committed: Zxid) {
         if std::mem::take(&mut self.fuzzy) {
             self.fuzzy_upto = committed;
         }
     }
 
-    /// Records a difference after this transaction. Returns false if the member serves in spite of it.
+    /// Records a mismatch after this transaction. Returns false if the member should keep serving in spite of
+    /// it.
     pub fn differs(&mut self, record: &Record, recorded: i64, computed: i64) -> bool {
+        // The last snapshot never matched a digest, so fetching another one would only repeat the cycle.
         if self.relearned && self.agreed.is_none() {
             return false;
         }

@@ -11,22 +11,22 @@ use std::sync::Arc;
 /// An input from the I/O layer.
 #[derive(Debug)]
 pub enum Input {
-    /// A connection's first frame.
+    /// The connect request, which is the first frame of a connection.
     Connect { conn: Arc<Conn>, request: ConnectRequest },
-    /// A request that could not be answered where it came in.
+    /// A request that the connection's thread could not answer itself.
     Request(Request),
-    /// The connection's socket is closed: nothing more will come from it.
+    /// The connection's socket was closed. No further input from that connection follows.
     Gone { conn: Arc<Conn> },
-    /// End a session, as an operator asks.
+    /// An operator has asked to close this session.
     CloseSession(SessionId),
 }
 
-/// What recovery found on the disk.
+/// The state that recovery loaded from the disk.
 #[derive(Debug)]
 pub struct Recovered {
     /// The tree after the last durable transaction.
     pub tree: Tree,
-    /// Sessions that were open, and their time-outs, ms.
+    /// The sessions that were open, with their timeouts in milliseconds.
     pub sessions: HashMap<i64, i32>,
 }
 
@@ -34,29 +34,31 @@ pub struct Recovered {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StorageState {
     Good,
-    /// Space is short. Writes that add data are refused, while deletes and closes continue.
+    /// The disk is low on space. Writes that add data are refused, but clients can still delete znodes and
+    /// close sessions.
     Full,
     /// A write or a sync has failed, so nothing can be made durable any more.
     Failed,
 }
 
-/// What became of a frame.
+/// The result of accepting a frame, which determines what the I/O layer does next.
 #[derive(Debug)]
 pub enum Accepted {
-    /// It is answered; the reply is in the connection's queue.
+    /// The request was answered, and the reply is in the connection's queue.
     Answered,
-    /// It must go to the core, after all earlier inputs of its connection.
+    /// The input must be passed to the core, after all earlier inputs of its connection.
     ToCore(Input),
-    /// A SASL token. The connection must not be read until [`finish_sasl`](super::finish_sasl) is called with the result,
-    /// or [`without_sasl`](super::without_sasl) if SASL is not configured.
+    /// The frame is a SASL token. The caller must not read from the connection until it has called
+    /// [`finish_sasl`](super::finish_sasl) with the result, or [`without_sasl`](super::without_sasl) if SASL
+    /// is not configured.
     Sasl {
-        /// Xid of the request, for the reply.
+        /// The xid of the request, which the reply must repeat.
         xid: i32,
-        /// `None` for a null buffer.
+        /// `None` if the client sent a null buffer.
         token: Option<Vec<u8>>,
     },
-    /// The connection must be closed without a reply, for this reason.
+    /// The frame is invalid for the given reason. The connection must be closed without a reply.
     Close(&'static str),
-    /// A reply is queued and nothing may be read any more: flush, then close.
+    /// The caller must stop reading, send what is queued, and then close the connection.
     Finish,
 }

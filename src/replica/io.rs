@@ -1,9 +1,10 @@
-//! The operations that a member hands to the disk thread, and their results.
+//! The operations that a member submits to the disk thread, and their results.
 //!
 //! # Invariants
 //!
-//! * Operations are carried out and answered in the order in which they were made. Consecutive appends share one answer.
-//! * An operation that failed is answered by [`DiskDone::Failed`], once, and nothing after it is carried out.
+//! * Operations are executed and answered in the order in which they were submitted. Consecutive appends
+//!   share one result.
+//! * A failed operation is answered with a single [`DiskDone::Failed`], and no later operation is executed.
 
 use super::digest_state::Divergence;
 use super::input::{Recovered, StorageState};
@@ -12,92 +13,96 @@ use crate::types::{Generation, LinkId, Zxid};
 use crate::zab::{LogView, Proposal};
 use std::path::PathBuf;
 
-/// An operation of the disk.
+/// An operation for the disk thread.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskOp {
-    /// Log a transaction after all earlier ones.
+    /// Appends a transaction to the log.
     Append(Proposal),
-    /// Record that the member accepts no leader of an earlier epoch (`acceptedEpoch`).
+    /// Writes `acceptedEpoch`, which records that the member no longer accepts a leader of an earlier epoch.
     Accepted(u32),
-    /// Adopt the history of this epoch (`currentEpoch`): all earlier appends belong to it.
+    /// Writes `currentEpoch`, which records that all earlier appends are part of this epoch's history.
     Current(u32),
-    /// Copy the history aside, because a leader of this generation is about to cut or replace it.
+    /// Saves a copy of the history, because a leader of this generation is about to truncate or replace it.
     Preserve(Generation),
-    /// Copy the history aside, which ends at this zxid, because the leader may lack committed transactions of it.
+    /// Saves a copy of the history, which ends at this zxid, because it may contain committed transactions
+    /// that the leader lacks.
     Copy(Zxid),
-    /// Like [`DiskOp::Copy`], as a precaution. Failing to make the copy is no failure of the disk.
+    /// Like [`DiskOp::Copy`], but only as a precaution. An error does not count as a disk failure.
     CopyIfPossible(Zxid),
-    /// Save these transactions, which are about to be removed from the log. Failing to do so is no failure of the disk.
+    /// Saves these transactions, which are about to be removed from the log. An error does not count as a
+    /// disk failure.
     KeepTail(Vec<Proposal>),
-    /// The log is committed up to here. This is recorded later, without a sync, and is not answered.
+    /// Notes that the log is committed up to this zxid. The zxid is written later, without a sync, and the
+    /// operation has no result.
     Committed(Zxid),
-    /// Remove every transaction after this zxid, and load the database again.
+    /// Removes every transaction after this zxid, and reloads the database.
     Truncate(Zxid),
-    /// Replace all data with the snapshot that was received on this link.
+    /// Replaces all data with the snapshot that was received on this link.
     Install { link: LinkId },
-    /// Look up a learner's last zxid in the log.
+    /// Looks up a learner's last zxid in the log.
     Find {
         /// The learner's link.
         link: LinkId,
         zxid: Zxid,
     },
-    /// Save the evidence of a divergence beside the data. Failing to do so is no failure of the disk.
+    /// Saves the evidence of a divergence to a file. An error does not count as a disk failure.
     Keep(Box<Divergence>),
-    /// Report where the log ends, after a role has ended. Appends that still wait for disk space are given up, together
-    /// with the operations between them and this one.
+    /// Reports where the log ends, after a role has ended. Appends that are still waiting for disk space are
+    /// discarded, together with all operations between them and this one.
     Settle,
 }
 
-/// The answer to an operation.
+/// The result of a [`DiskOp`].
 #[derive(Debug)]
 pub enum DiskDone {
-    /// To appends.
+    /// The result of one or more appends.
     Logged {
-        /// Proof for everything up to here, if anything new became durable.
+        /// The zxid up to which the log is now durable, or `None` if that has not advanced.
         durable: Option<Durable<Zxid>>,
-        /// While the disk is full, appends and all later operations wait.
+        /// The condition of the disk. While it is full, appends and all later operations wait.
         state: StorageState,
-        /// A snapshot is due; the log was rolled for it.
+        /// Whether a snapshot is due. If so, a new log file has been started for it.
         snapshot_due: bool,
-        /// Transactions and bytes that were written.
+        /// The number of transactions and the number of bytes that were written.
         written: (u64, u64),
-        /// Transactions, or other operations, that still wait for room.
+        /// The number of transactions or other operations that are still waiting for disk space.
         waiting: usize,
     },
-    /// To [`DiskOp::Accepted`].
+    /// The result of [`DiskOp::SetAcceptedEpoch`].
     Accepted(Durable<u32>),
-    /// To [`DiskOp::Current`].
+    /// The result of [`DiskOp::SetCurrentEpoch`].
     Current(Durable<u32>),
-    /// To [`DiskOp::Truncate`] and [`DiskOp::Install`].
+    /// The result of [`DiskOp::Truncate`] or [`DiskOp::Install`].
     Reloaded {
-        /// The new end of the log. After a truncation this is before the requested zxid if the log did not have that
-        /// transaction.
+        /// The new end of the log. After a truncation, this is lower than the requested zxid if the log did
+        /// not contain that transaction.
         last: Durable<Zxid>,
         /// The database at that point.
         recovered: Box<Recovered>,
-        /// The last transactions of the log, oldest first; empty after an installed snapshot.
+        /// The last transactions of the log, oldest first. Empty after a snapshot was installed.
         window: Vec<Proposal>,
     },
-    /// To [`DiskOp::Truncate`], when the history up to there cannot be rebuilt from what the disk
-    /// holds: nothing was changed. ZooKeeper exits with 13.
+    /// The result of a [`DiskOp::Truncate`] that changed nothing, because the history up to the requested
+    /// zxid cannot be rebuilt from the files on disk. ZooKeeper exits with status 13 in this case.
     NotTruncated(String),
-    /// To [`DiskOp::Find`].
+    /// The result of [`DiskOp::Find`].
     Found {
         /// The learner's link.
         link: LinkId,
         view: LogView,
     },
-    /// To [`DiskOp::Keep`]: where the evidence is, or why it could not be kept.
+    /// The result of [`DiskOp::SaveDivergence`]: the path of the file, or an error message.
     Kept(Result<PathBuf, String>),
-    /// To [`DiskOp::Preserve`] and [`DiskOp::Copy`]: where the copy is.
+    /// The result of [`DiskOp::Preserve`] or [`DiskOp::Copy`]: the path of the copy.
     Preserved(PathBuf),
-    /// To [`DiskOp::KeepTail`] and [`DiskOp::CopyIfPossible`]: where the transactions are, or why they could not be saved.
+    /// The result of [`DiskOp::SaveTail`] or [`DiskOp::CopyIfPossible`]: the path of the saved transactions,
+    /// or an error message.
     TailKept(Result<PathBuf, String>),
-    /// To [`DiskOp::Settle`].
+    /// The result of [`DiskOp::Settle`].
     Settled {
         /// The end of the log. No write is in flight.
         last: Durable<Zxid>,
     },
-    /// A write, a sync or a reload failed: nothing can be made durable any more.
+    /// A write, a sync or a reload failed. Nothing can be made durable from now on.
     Failed(String),
 }

@@ -1,22 +1,26 @@
-//! The time until which a member may send anything to the clients of global sessions.
+//! Limits how long a member that has lost contact with the ensemble keeps sending to clients with global
+//! sessions.
 //!
-//! A client with the session timeout `T` trusts its session until `2T/3` after the last byte that it received. Any reply
-//! or event restarts that interval. So a member that is cut off has to fall silent early enough for its clients to give
-//! up before a leader can expire their sessions.
+//! A client with the session timeout `T` assumes that its session is alive until `2T/3` after the last byte
+//! that it received. Every reply or event restarts that interval. A partitioned member must therefore stop
+//! sending early enough that its clients notice the problem before a leader can expire their sessions.
 //!
-//! No leader expires the session of a living client earlier than `T` after the member's *confirmed* time: the last moment
-//! at which the leader is known to have heard the member and to have had a quorum. A later leader starts every timeout
-//! after that moment, and the current one waits for a learner that has fallen silent ([`crate::session::Reports`]).
-//! The member therefore sends until `T/4` after the confirmed time. Its client gives up `11T/12` after it, and the
-//! remaining twelfth covers the drift of the clocks and the way of the last bytes.
+//! The member's *confirmed* time is the last moment at which the leader is known to have heard from the
+//! member and to have had a quorum. No leader expires the session of a live client earlier than `T` after
+//! that moment: a later leader starts every timeout after it, and the current leader waits for a learner that
+//! has gone silent ([`crate::session::Reports`]). The member therefore sends only until `T/4` after the
+//! confirmed time. Its client gives up at most `T/4 + 2T/3 = 11T/12` after the confirmed time, and the
+//! remaining `T/12` allows for clock drift and for the network delay of the last bytes.
 //!
-//! The lease is checked where bytes leave a connection's queue, against the clock of that moment. It therefore also ends
-//! if the core loop is stuck or the process was paused. It only ever delays output: no read or `sync` relies on it.
+//! The lease is checked against the current time whenever bytes are taken from a connection's queue. It
+//! therefore expires even if the core loop is stuck or the process was paused. The lease only delays output:
+//! no read or `sync` relies on it for correctness.
 //!
 //! # Invariants
 //!
 //! * A connection whose output was held back is woken by the next renewal.
-//! * `waiting` may be locked while a connection's queue is, and no other lock is taken while it is.
+//! * `Lease::waiting` is last in the lock order. A thread may lock it while holding a connection's queue, but
+//!   must not take any other lock while holding it.
 
 use super::conn::Conn;
 use super::observe::{Event, Observe};
@@ -31,35 +35,42 @@ use std::time::Duration;
 /// What a member knows about its contact with the ensemble.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Contact {
+    /// The confirmed time: see the module documentation.
     confirmed: Instant,
-    /// How old `confirmed` can get in a healthy ensemble. Output flows for at least this long, even to a session with a
-    /// very short timeout, which could otherwise not be served at all.
+    /// The age that `confirmed` can reach in a healthy ensemble. Output is always allowed for this long,
+    /// because a session with a very short timeout could otherwise not be served at all.
     usual_age: Duration,
 }
 
 impl Contact {
+    /// Returns the contact with a leader that is known to have had a quorum, and to have heard from this
+    /// member, at `confirmed`.
     pub fn confirmed_at(confirmed: Instant) -> Contact {
         Contact { confirmed, usual_age: Duration::from_millis(SHORTEST_LEASE_MS) }
     }
 
-    /// For a leader that confirms nothing, such as ZooKeeper's. Its packets show only that it is running, and it pings
-    /// twice a tick.
+    /// Returns the contact with a leader that does not send confirmations, such as a ZooKeeper leader. A
+    /// packet from such a leader shows only that it is running. It pings twice per tick, so the last packet
+    /// can be correspondingly old.
     pub fn heard_at(heard: Instant, tick: Duration) -> Contact {
         Contact { confirmed: heard, usual_age: tick.max(Duration::from_millis(SHORTEST_LEASE_MS)) }
     }
 }
 
+/// The current lease. The core renews it, and the connection threads check it before they send.
 #[derive(Debug)]
 pub(super) struct Lease {
-    /// [`Contact::confirmed`].
+    /// The value of [`Contact::confirmed`] from the last renewal.
     confirmed: AtomicU64,
-    /// Until this instant output flows whatever a session's timeout is. A standalone server never changes it.
+    /// Until this instant, output is allowed regardless of the session timeout. On a standalone server it is
+    /// always `u64::MAX`.
     open_until: AtomicU64,
+    /// The connections whose output is held back until the next renewal.
     waiting: Mutex<BTreeMap<ConnId, Arc<Conn>>>,
 }
 
 impl Lease {
-    /// A lease that has no end until it is first renewed.
+    /// Returns a lease that does not expire until it is renewed for the first time.
     pub fn unlimited() -> Lease {
         Lease {
             confirmed: AtomicU64::new(0),
@@ -68,13 +79,16 @@ impl Lease {
         }
     }
 
-    /// Returns the connections that have to be woken. Only the core calls this.
+    /// Renews the lease, and returns the waiting connections, which the caller must wake. Only the core calls
+    /// this.
     #[inline]
     pub fn renew(&self, contact: Contact) -> BTreeMap<ConnId, Arc<Conn>> {
         if self.contact() == contact {
             return BTreeMap::new();
         }
         let open_until = contact.confirmed + contact.usual_age;
+        // The new times are stored under the lock, so `wait` either sees them or has already added its
+        // connection to the list.
         let mut waiting = self.waiting.lock();
         self.confirmed.store(contact.confirmed.0, Ordering::Relaxed);
         self.open_until.store(open_until.0, Ordering::Relaxed);
@@ -90,6 +104,7 @@ impl Lease {
         Instant(self.confirmed.load(Ordering::Relaxed))
     }
 
+    /// Returns whether the lease allows sending to this client at `now`.
     #[inline]
     fn covers(&self, conn: &Conn, now: Instant) -> bool {
         if now.0 <= self.open_until.load(Ordering::Relaxed) {
@@ -102,20 +117,25 @@ impl Lease {
         now <= self.confirmed() + length || mutant::on("cut-off-member-answers")
     }
 
-    /// Whether bytes may be sent to this client now. If not, the next renewal returns its connection.
+    /// Returns whether bytes may be sent to this client now. If not, the connection is added to those that
+    /// the next renewal returns.
     #[inline]
     pub fn may_send(&self, conn: &Arc<Conn>, now: Instant, observer: &dyn Observe) -> bool {
         self.covers(conn, now) || self.wait(conn, now, observer)
     }
 
+    /// Adds the connection to the waiting list. Returns true, without adding it, if the lease has just been
+    /// renewed.
     #[cold]
     fn wait(&self, conn: &Arc<Conn>, now: Instant, observer: &dyn Observe) -> bool {
         let mut waiting = self.waiting.lock();
-        // A renewal since the first check would not have found the connection here.
+        // Check again under the lock. A renewal since the first check did not find this connection in the
+        // list, and so would not wake it.
         if self.covers(conn, now) {
             return true;
         }
         let is_new = waiting.insert(conn.id, Arc::clone(conn)).is_none();
+        // The observer may take other locks, which is not allowed while `waiting` is held.
         drop(waiting);
         if is_new {
             observer.note(&Event::OutputHeld { unconfirmed_for: now.since(self.confirmed()) });

@@ -1,32 +1,40 @@
 //! One server as a state machine without I/O: the tree, watches, sessions and authentication, driven by ZAB.
 //!
-//! A request enters at [`accept`], on the thread of its connection, which answers reads from the shared tree. Everything
-//! else goes to the [`Node`], in order. The node turns a write into a transaction, has it logged, applies it once it is
-//! committed, notifies the watchers and replies. A standalone server commits what is durable on its own disk, and a
-//! leader what a quorum has acknowledged. A learner forwards writes to its leader, and replies when their transactions
-//! come back. [`member::Member`] runs the elections and the replication protocol around the node.
+//! A request enters at [`accept`], on its connection's thread, which answers reads directly from the shared
+//! tree. Every other request is passed, in order, to the *core*: the thread that runs the [`Node`]. The node
+//! checks a write and turns it into a transaction (*admission*), has the transaction logged, applies it once
+//! it is committed, notifies the watchers and replies.
 //!
-//! | folder | job | state |
+//! On a standalone server a transaction is committed when it is durable on the local disk. A leader commits
+//! it when a quorum has acknowledged it. A learner (a follower or an observer) forwards writes to its leader,
+//! and replies when the leader has committed them. [`member::Member`] runs the elections and the replication
+//! protocol around the node.
+//!
+//! | module | responsibility | main types |
 //! |---|---|---|
 //! | `conn` | a client's connection: its frames, identities and outgoing queue | [`Conn`] |
-//! | `read` | answers to requests that change nothing | |
-//! | `admit` | the checks of a write against the tree and all uncommitted writes | `OutstandingChanges` |
-//! | `propose` | the order of admission, zxids and log entries | `Admitter`, `Proposer` |
-//! | `apply` | committed transactions, notifications and replies | `Applier` |
+//! | `read` | answering requests that do not change the tree | |
+//! | `admit` | checking a write against the tree and the unapplied writes | `OutstandingChanges` |
+//! | `propose` | ordering admissions, assigning zxids and encoding log entries | `Admitter`, `Proposer` |
+//! | `apply` | applying committed transactions; notifications and replies | `Applier` |
 //! | `session` | opening, renewing and expiring sessions | `Sessions`, `Expiry` |
-//! | `role` | what only a leader or only a learner needs | `RoleState` |
-//! | `lease` | for how long a member that is cut off may still answer its clients | `Lease` |
-//! | `node` | owns these parts, routes inputs to them and schedules their work | [`Node`] |
+//! | `role` | state that only a leader or only a learner needs | `RoleState` |
+//! | `lease` | limiting how long a partitioned member keeps answering clients | `Lease` |
+//! | `node` | owning these components, routing inputs and scheduling work | [`Node`] |
 //!
 //! # Invariants
 //!
-//! * The replies of a session leave in the order of its requests.
+//! * The replies of a session are sent in the order of its requests.
 //! * A read sees every write that its session sent before it, and none that the session sent after it.
-//! * The notifications of a transaction leave before any reply that is computed after that transaction.
-//! * A transaction is applied only after it is durable: on the local disk of a standalone server, or on a quorum.
-//! * After each transaction the tree has the digest that was computed at admission, or the member stops serving.
-//! * During an election the tree contains exactly the transactions that are durable in the local log. While connections are
-//!   held, those that are not known to be committed are in the pipeline instead (`node::hold`).
+//! * The notifications of a transaction are sent before any reply that is computed after that transaction.
+//! * A transaction is applied only after it is durable: on the local disk of a standalone server, or on a
+//!   quorum.
+//! * After each transaction the tree has the digest that was computed at admission. Otherwise the member
+//!   stops serving.
+//! * During an election the tree contains exactly the transactions that are durable in the local log. The
+//!   exception is a member that *holds* its connections, that is, keeps them open through the election
+//!   (`node::hold`). Such a member leaves a transaction in the applier's pipeline until it knows that the
+//!   transaction is committed.
 
 mod admit;
 mod apply;

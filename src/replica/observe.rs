@@ -1,9 +1,9 @@
-//! The events that the node reports, from which the metrics, the log and the audit trail are made.
+//! The events that the node reports. The server builds its metrics, log and audit trail from them.
 //!
 //! # Invariants
 //!
-//! * Observing never changes a decision, and costs one virtual call.
-//! * Events contain paths and identities, but no secrets.
+//! * Reporting an event costs one virtual call, and never affects what the node decides.
+//! * Events may contain paths and identities, but never secrets.
 
 use super::conn::Conn;
 use crate::auth::sasl::Refusal;
@@ -20,50 +20,51 @@ use std::time::Duration;
 pub enum Event<'a> {
     /// A request was answered.
     Answered {
-        /// On this connection.
+        /// The connection that sent the request.
         conn: &'a Conn,
-        /// What was asked.
+        /// The requested operation.
         op: OpCode,
-        /// Its path, empty where there is none.
+        /// The path in the request, or an empty string if it has none.
         path: &'a str,
-        /// Outcome.
+        /// The result code.
         code: Code,
-        /// When it reached each stage.
+        /// When the request reached each stage of processing.
         stages: StageTimes,
-        /// Size of the reply's frame.
+        /// The size of the reply frame.
         bytes: usize,
     },
-    /// An ACL, or the requirement to authenticate, refused a request.
+    /// A request was denied by an ACL, or because the client has not authenticated.
     Denied {
-        /// On this connection.
+        /// The connection that sent the request.
         conn: &'a Conn,
-        /// What was asked.
+        /// The requested operation.
         op: OpCode,
-        /// On this path.
+        /// The path in the request.
         path: &'a str,
-        /// The answer.
+        /// The error code in the reply.
         code: Code,
     },
-    /// An auth packet or a SASL exchange was decided, or a request came before either.
+    /// An auth packet or a SASL exchange succeeded or failed, or a client sent a request before the required
+    /// authentication.
     Authenticated {
-        /// On this connection.
+        /// The client's connection.
         conn: &'a Conn,
-        /// Scheme as sent; empty where nothing was tried.
+        /// The scheme that the client sent, or an empty string if it did not try to authenticate.
         scheme: &'a str,
-        /// The name that was proven, or that the refused one claims.
+        /// The authenticated name or, after a failure, the name that the client claimed.
         principal: Option<&'a str>,
-        /// Why it was refused.
+        /// The reason for the failure, or `None` on success.
         refused: Option<&'a Refusal>,
     },
     /// Watchers were notified of a change.
     Fired {
-        /// What.
+        /// The kind of change.
         kind: EventKind,
-        /// Connections that were notified.
+        /// The number of connections that were notified.
         told: usize,
-        /// Connections that may not read the znode and were not notified.
+        /// The number of connections that were not notified because they may not read the znode.
         withheld: usize,
-        /// Bytes of all notifications.
+        /// The total size of the notifications.
         bytes: usize,
     },
     /// A transaction was admitted.
@@ -71,73 +72,79 @@ pub enum Event<'a> {
         zxid: Zxid,
         /// The number of transactions in flight.
         under_way: usize,
-        /// Changes of single znodes that admission has to remember for it.
+        /// The number of znode changes that admission keeps for this transaction until it is applied.
         changes: usize,
     },
-    /// A learner has a proposal of its leader.
+    /// A learner has received a proposal from its leader.
     Proposed {
-        /// How old its transaction is, ms by the wall clocks of two servers.
+        /// The age of the transaction in milliseconds. It is the difference between the wall clocks of two
+        /// servers.
         age_ms: i64,
     },
-    /// A proposal is durable on this member: its acknowledgement leaves.
+    /// A proposal has become durable on this member and is being acknowledged.
     Logged {
-        /// How old its transaction is, ms.
+        /// The age of the transaction in milliseconds.
         age_ms: i64,
     },
     /// A member has acknowledged a proposal. Only a sample is reported (`leader.ackLoggingFrequency`).
     Acknowledged {
-        /// Who; the leader itself among them.
+        /// The member that acknowledged, which can be the leader itself.
         server: ServerId,
-        /// How old its transaction is, ms.
+        /// The age of the transaction in milliseconds.
         age_ms: i64,
     },
     /// A znode was created, changed or deleted. Consecutive similar parts of a multi are reported together.
     Written {
         path: &'a str,
-        /// Its data now, bytes; 0 for a deleted one.
+        /// The new data length in bytes, or 0 if the znode was deleted.
         bytes: usize,
-        /// The number of znodes. They have the same top-level ancestor, path length and data length.
+        /// The number of znodes that this event covers. All have the same top-level ancestor, path length and
+        /// data length.
         times: usize,
     },
-    /// A transaction was applied, and its client was answered. Consecutive transactions with equal figures are
-    /// reported together, at the latest when their round ends.
+    /// A transaction was applied, and its client was answered. Consecutive transactions with identical
+    /// statistics are reported as one event, no later than the end of their round.
     Applied {
-        /// The figures of each.
+        /// The statistics of each of the transactions.
         applied: &'a Applied,
         /// The number of transactions.
         times: usize,
     },
-    /// Work begins, and [`Event::Ends`] follows on the same thread. The observer times it, since the node has no clock.
+    /// A piece of work begins. [`Event::Ends`] follows on the same thread. The observer measures the
+    /// duration, because the node has no clock.
     Begins(Work),
     Ends(Work),
-    /// Everything that was committed has been applied. Follows the end of [`Work::Round`].
+    /// A round of applying committed transactions has finished. This event follows the end of
+    /// [`TimedWork::Round`].
     Round(Round),
-    /// A leader without a quorum gives up, because a member that voted for it has started a new election.
+    /// A leader that has no quorum yet is giving up, because a member that voted for it has started a new
+    /// election.
     LeftByVoter,
-    /// Connections are held between two roles.
+    /// The state of the connections that are held open through an election has changed.
     Hold(HoldEvent),
     /// The synchronization of a learner begins or ends.
     Sync {
-        /// Whether it includes a snapshot.
+        /// Whether the synchronization transfers a snapshot.
         snapshot: bool,
-        /// How many of this kind are in progress now.
+        /// The number of synchronizations of the same kind (with or without a snapshot) that are now in
+        /// progress.
         in_flight: usize,
-        /// False when it ends.
+        /// True when the synchronization begins, and false when it ends.
         begins: bool,
     },
     /// A session was opened, renewed, refused, closed or expired.
     Session {
-        /// Which.
+        /// The session id.
         id: SessionId,
         /// What happened.
         what: SessionEvent,
-        /// The connection that holds it, or asked for it.
+        /// The connection that holds the session or asked for it.
         conn: Option<&'a Conn>,
     },
-    /// The socket of a connection is closed, and its session lives on.
+    /// A connection's socket was closed, but its session is still alive.
     Disconnected(&'a Conn),
-    /// On a leader: a client of another member creates a znode. The identities include the hashes of digests, which
-    /// their `Display` and `Debug` leave out.
+    /// A leader has learned the identities of another member's client, because that client is creating a
+    /// znode. `digest` identities include their hashes, which their `Display` and `Debug` output omits.
     Identified {
         id: SessionId,
         identities: &'a [Id],
@@ -146,147 +153,154 @@ pub enum Event<'a> {
     Ending {
         id: SessionId,
         cause: SessionEnd,
-        /// When the timeout of an expired session began to count.
+        /// For an expired session, the time from which its timeout was counted.
         silent_since: Option<Instant>,
     },
     /// A session has ended. Every member reports this for a global session.
     Ended(SessionEnded<'a>),
     /// The tree's digest differs from the transaction's.
     DigestMismatch {
-        /// At this zxid.
+        /// The transaction after which the digests differ.
         zxid: Zxid,
-        /// In the transaction.
+        /// The digest in the transaction.
         expected: i64,
-        /// Of the tree.
+        /// The digest of the tree.
         found: i64,
     },
-    /// The transaction's digest is wrong in a way that is known of ZooKeeper leaders. The tree is not in doubt.
+    /// The transaction's digest is wrong because of a known defect in ZooKeeper leaders. This does not
+    /// indicate a problem with the tree.
     DigestMispredicted {
-        /// At this zxid.
+        /// The transaction with the wrong digest.
         zxid: Zxid,
     },
-    /// A connection is closed by decision of the node.
+    /// The node has decided to close a connection.
     Dropped {
         /// The connection.
         conn: &'a Conn,
-        /// Why, one clause for the log.
+        /// The reason, as a clause that follows "connection dropped: " in the log.
         why: &'static str,
     },
     /// A connection's output is held back, because this member may be cut off from the ensemble.
     OutputHeld {
-        /// The time since its contact with the ensemble was last confirmed.
+        /// The time since this member's contact with the ensemble was last confirmed.
         unconfirmed_for: Duration,
     },
-    /// An operation goes beyond a quota; a hard one refuses it.
+    /// An operation exceeds a quota. If it is a hard quota, the operation is refused.
     QuotaExceeded(&'a QuotaExceeded),
 }
 
-/// What a member knows about a session at its end.
+/// What a member knows about a session when it ends.
 #[derive(Debug)]
 pub struct SessionEnded<'a> {
     pub id: SessionId,
-    /// The connection that held it on this member.
+    /// The session's connection to this member, if it had one.
     pub conn: Option<&'a Conn>,
-    /// Whether its client asked for the close.
+    /// Whether the client asked to close the session.
     pub by_client: bool,
-    /// Milliseconds since 1970.
+    /// When the session ended, in milliseconds since the Unix epoch.
     pub at_ms: i64,
     pub timeout_ms: Option<u32>,
-    /// The first of its ephemerals, if the transaction names them.
+    /// The session's first ephemeral, if the transaction lists them.
     pub ephemeral: Option<&'a str>,
 }
 
-/// An applied transaction, as numbers.
+/// Statistics about an applied transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Applied {
-    /// What this server is.
+    /// The role of this server.
     pub role: ServerRole,
-    /// Whether a client of this server waits for it.
+    /// Whether a client of this server sent the request.
     pub own: bool,
-    /// Whether it changes the configuration of the ensemble.
+    /// Whether the transaction changes the configuration of the ensemble.
     pub reconfigures: bool,
-    /// How old it is, ms by the wall clocks of two servers.
+    /// The age of the transaction in milliseconds. On a learner it is the difference between the wall clocks
+    /// of two servers.
     pub age_ms: i64,
-    /// When it reached each stage.
+    /// When the transaction reached each stage of processing.
     pub stages: StageTimes,
-    /// Changes of single znodes that admission need not remember any more.
+    /// The number of znode changes that admission no longer has to keep.
     pub changes: usize,
-    /// On a learner, of a transaction of its own client: the queue of its session.
+    /// The state of the session's queue, if this server is a learner and one of its clients sent the request.
     pub queue: Option<SessionQueue>,
 }
 
-/// The queue of a session on a learner, when the commit of its first write comes.
+/// Statistics about a session's request queue on a learner, taken when the first write in the queue is
+/// committed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SessionQueue {
-    /// Requests in it, the write included.
+    /// The number of requests in the queue, including the write.
     pub requests: usize,
-    /// Sessions that have one.
+    /// The number of sessions that have a queue.
     pub sessions: usize,
-    /// Reads that were answered because of the commit.
+    /// The number of reads that were waiting for the write and were answered right after it.
     pub reads_after: usize,
 }
 
 /// Work whose duration is measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Work {
-    /// Applying everything that is committed, and answering the clients that wait.
+    /// Applying committed transactions and answering the clients that are waiting for them.
     Round,
-    /// Making the transaction that closes a session.
+    /// Building the transaction that closes a session.
     CloseSession,
-    /// Taking a proposal, on a follower that serves observers.
+    /// Handling a proposal on a follower that serves observers.
     RelayProposal,
-    /// Taking a commit, and passing it on to observers.
+    /// Handling a commit and forwarding it to observers.
     RelayCommit,
 }
 
-/// What was waiting when a round began, and what it did.
+/// Statistics about a round, which is a step of the applier that has committed transactions to apply.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Round {
-    /// What this server is.
+    /// The role of this server.
     pub role: ServerRole,
-    /// Transactions that waited for their commit.
+    /// The number of transactions in the pipeline when the round began.
     pub waiting_writes: usize,
-    /// Reads and syncs that waited for them.
+    /// The number of reads and syncs that were waiting when the round began.
     pub waiting_reads: usize,
-    /// Transactions applied.
+    /// The number of transactions that were applied.
     pub writes: usize,
-    /// Reads answered.
+    /// The number of reads that were answered.
     pub reads: usize,
-    /// Transactions that were first in a session's queue.
+    /// The number of applied transactions whose request was taken from the front of a session's queue.
     pub drained: usize,
 }
 
 /// What happened to a session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SessionEvent {
-    /// A new one is committed.
+    /// The creation of a new session was committed.
     Opened,
-    /// A connection took an existing one over.
+    /// A connection resumed an existing session.
     Renewed,
-    /// A connection asked for one that is unknown, closing, or whose password differs.
+    /// A connection asked for a session that is unknown or closing, or sent the wrong password.
     Refused,
-    /// Closed by its client.
+    /// The client closed the session.
     Closed,
-    /// Silent for longer than its time-out.
+    /// The client was silent for longer than the session timeout.
     Expired,
 }
 
 /// Receives the node's events.
 pub trait Observe: Send + Sync {
-    /// Takes note. Called on the threads that serve requests: must be quick and must not block.
+    /// Handles an event. This is called on the threads that serve requests, so it must be fast and must not
+    /// block.
     fn note(&self, event: &Event<'_>);
 
-    /// Whether [`Observe::decided`] is to be called. Asked once, at the start, so that it costs nothing otherwise.
+    /// Returns whether the node should call [`Observe::decided`]. The node asks only once, at startup, so
+    /// that auditing costs nothing when it is disabled.
     fn audits(&self) -> bool {
         false
     }
 
-    /// Takes a decision for the audit, before the reply to `conn` (if it was made for one) is
-    /// among the bytes that may leave. The wall time and the names of users are not in it yet.
+    /// Records a decision in the audit trail.
+    ///
+    /// `conn` is the connection whose request was decided, if any. The node calls this before the reply can
+    /// be sent. The observer has to add the wall-clock time and the user names.
     fn decided(&self, _conn: Option<&Conn>, _decision: &Decision<'_>) {}
 
-    /// Takes a tree or a table of sessions that is no longer used. Freeing a large one takes seconds, so it must not
-    /// happen on the calling thread, which is the core's.
+    /// Disposes of a tree, a session table or another large structure that is no longer used. Freeing one can
+    /// take seconds, so it must not be done on the calling thread, which runs the core.
     fn discard(&self, _entries: usize, _table: Box<dyn Send>) {}
 }
 
@@ -301,10 +315,11 @@ impl Observe for Silent {
 /// What happens to the connections that a member keeps open through an election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HoldEvent {
-    /// The role has ended.
+    /// The member's role has ended, and it has begun to hold these connections.
     Begins { connections: usize },
-    /// These connections cannot be kept any longer.
+    /// The member is closing these connections because it cannot hold them any longer.
     Closes { connections: usize, why: &'static str },
-    /// A new role serves the remaining connections, beginning with the requests that have waited.
+    /// The member has a new role and serves the remaining connections again, starting with the requests that
+    /// were waiting.
     Resumes { connections: usize, requests: usize },
 }

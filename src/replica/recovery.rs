@@ -1,13 +1,17 @@
-//! Rebuilds the replicated state from a snapshot and the transactions behind it.
+//! Rebuilds the replicated state from a snapshot and the transactions that follow it.
 //!
-//! # Invariants
+//! The caller passes in the contents of the snapshot, and then the transactions in zxid order. If a snapshot
+//! turns out to be damaged, the caller can begin another one, which discards everything from the previous
+//! attempt.
 //!
-//! * A snapshot that turns out to be damaged leaves nothing behind: the next attempt starts anew.
-//! * Transactions come in order; what a fuzzy snapshot already contains is tolerated as in Java.
-//! * Digests are compared once the state has reached the point that the snapshot's trailer
-//!   names: before that a fuzzy snapshot is of no single moment.
-//! * ZooKeeper may name a transaction while it is in the middle of the next one, which the snapshot then holds in part.
-//!   So a trailer that does not fit is taken back as soon as a later digest, which is one of everything, fits.
+//! A snapshot may be fuzzy: it can already contain the effects of some later transactions. Replaying those is
+//! tolerated, as in ZooKeeper. The state corresponds to a single point in time only from the zxid named in
+//! the snapshot's trailer, so digests are not compared before that zxid.
+//!
+//! ZooKeeper may write the trailer while it is partway through the next transaction, in which case the
+//! snapshot contains part of that transaction and does not match the trailer's digest. Every digest covers
+//! the whole tree, so a mismatch at the trailer is withdrawn if the tree matches a later transaction's
+//! digest.
 
 use super::digest_check::{DigestCheck, Verdict};
 use super::input::Recovered;
@@ -20,32 +24,32 @@ use std::collections::HashMap;
 /// A difference between a recorded and a computed digest.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DigestDifference {
-    /// After this transaction.
+    /// The transaction after which the digests differed.
     pub zxid: Zxid,
-    /// As recorded.
+    /// The digest in the transaction or in the snapshot's trailer.
     pub recorded: i64,
-    /// As computed.
+    /// The digest of the rebuilt tree.
     pub computed: i64,
 }
 
-/// State under reconstruction.
+/// The replicated state while it is being rebuilt.
 #[derive(Debug)]
 pub struct Rebuild {
     config: TreeConfig,
     builder: Option<TreeBuilder>,
     tree: Option<Tree>,
     sessions: HashMap<i64, i32>,
-    /// The snapshot's own digest and the zxid at which the state must show it.
+    /// The zxid and digest from the snapshot's trailer. Cleared once the state has reached that zxid.
     trailer: Option<(Zxid, i64)>,
     check: DigestCheck,
     differences: Vec<DigestDifference>,
-    /// The only difference so far is that of the trailer.
+    /// Whether the only mismatch so far is the one at the trailer, which a later match withdraws.
     doubted: bool,
     transactions: u64,
 }
 
 impl Rebuild {
-    /// Nothing yet.
+    /// Creates an empty `Rebuild`.
     pub fn new(config: TreeConfig) -> Rebuild {
         Rebuild {
             config,
@@ -60,13 +64,13 @@ impl Rebuild {
         }
     }
 
-    /// A snapshot follows: forgets everything of an earlier attempt.
+    /// Prepares to load a snapshot, discarding everything from any earlier attempt.
     pub fn begin_snapshot(&mut self) {
         let config = self.config;
         *self = Rebuild { builder: Some(TreeBuilder::new(config)), ..Rebuild::new(config) };
     }
 
-    /// Sessions and ACL table.
+    /// Loads the snapshot's sessions and ACL table.
     pub fn head(&mut self, head: SnapshotHead) {
         self.sessions = head.sessions.into_iter().collect();
         if let Some(builder) = &mut self.builder {
@@ -76,19 +80,23 @@ impl Rebuild {
         }
     }
 
-    /// One znode; its parent came before.
+    /// Adds one znode of the snapshot. Its parent must have been added already.
     pub fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
         match &mut self.builder {
             Some(builder) => builder.node(node).map_err(|e| e.to_string()),
-            None => Err("a znode before the snapshot began".into()),
+            None => Err("a znode was read before the start of the snapshot".into()),
         }
     }
 
-    /// The snapshot, named after `zxid`, is complete. `digest` is its trailer: zxid, version, digest.
+    /// Finishes loading a snapshot.
+    ///
+    /// `zxid` is the zxid in the snapshot's file name. `digest` is its trailer, which consists of a zxid, the
+    /// digest version and the digest.
     pub fn end_snapshot(&mut self, zxid: Zxid, digest: Option<(Zxid, i32, i64)>) -> Result<(), String> {
         let Some(builder) = self.builder.take() else { return Ok(()) };
         let mut tree = builder.finish(zxid).map_err(|e| e.to_string())?;
         tree.ensure_config_node();
+        // A trailer with the zxid 0 is a placeholder, and a digest of another version cannot be compared.
         self.trailer = digest
             .filter(|(at, version, _)| *at != Zxid::ZERO && *version == DIGEST_VERSION)
             .map(|(at, _, recorded)| (at.max(zxid), recorded));
@@ -97,8 +105,8 @@ impl Rebuild {
         Ok(())
     }
 
-    /// There is no snapshot: an empty state. Its encoded head and znodes, and its digest, for
-    /// the first snapshot file.
+    /// Starts from an empty state because there is no snapshot. Returns the encoded head, the encoded znodes
+    /// and the digest, from which the caller writes the first snapshot file.
     pub fn fresh(&mut self) -> (Vec<u8>, Vec<u8>, Option<i64>) {
         let mut tree = Tree::new(self.config);
         let mut cursor = tree.begin_snapshot();
@@ -111,7 +119,7 @@ impl Rebuild {
         (head, nodes, digest)
     }
 
-    /// The next transaction.
+    /// Applies the next transaction.
     pub fn apply(&mut self, record: &Record) -> Result<(), String> {
         let config = self.config;
         let tree = self.tree.get_or_insert_with(|| Tree::new(config));
@@ -129,6 +137,7 @@ impl Rebuild {
         self.transactions += 1;
         let computed = tree.digest();
         self.check.observe(record);
+        // Until the state has passed the trailer's zxid, the snapshot may still be ahead of the log.
         let is_comparable = config.digest && self.trailer.is_none();
         let recorded = record.digest.filter(|d| is_comparable && d.version == DIGEST_VERSION);
         let compared = recorded.map(|d| (d.digest, self.check.compare(record, d.digest, tree)));
@@ -138,6 +147,7 @@ impl Rebuild {
                 self.differ(zxid, recorded, computed);
                 self.doubted = false;
             }
+            // The whole tree matches, so the mismatch at the trailer was a false alarm.
             Some((_, Verdict::Equal)) if self.doubted => {
                 self.differences.clear();
                 self.doubted = false;
@@ -147,7 +157,8 @@ impl Rebuild {
         Ok(())
     }
 
-    /// At the zxid of the trailer the state is of one moment; from there on it stays so.
+    /// Compares the tree with the trailer's digest once the state has reached the trailer's zxid. From then
+    /// on the state is no longer fuzzy.
     fn compare_trailer(&mut self, zxid: Zxid, computed: i64) {
         if let Some((at, recorded)) = self.trailer.filter(|(at, _)| zxid >= *at) {
             self.trailer = None;
@@ -159,28 +170,29 @@ impl Rebuild {
     }
 
     fn differ(&mut self, zxid: Zxid, recorded: i64, computed: i64) {
-        // The first ones tell where it began; a wrong state differs ever after.
+        // A tree that has diverged mismatches every later digest. The first few are enough to show where it
+        // began.
         if self.differences.len() < 16 {
             self.differences.push(DigestDifference { zxid, recorded, computed });
         }
     }
 
-    /// The digest of the state so far.
+    /// Returns the digest of the tree that has been rebuilt so far.
     pub fn digest(&self) -> Option<i64> {
         self.tree.as_ref().map(Tree::digest)
     }
 
-    /// Where digests differed, the first few.
+    /// Returns the first few digest mismatches.
     pub fn differences(&self) -> &[DigestDifference] {
         &self.differences
     }
 
-    /// Transactions applied so far.
+    /// Returns the number of transactions applied so far.
     pub fn transactions(&self) -> u64 {
         self.transactions
     }
 
-    /// The state.
+    /// Returns the rebuilt state.
     pub fn finish(self) -> Recovered {
         let tree = self.tree.unwrap_or_else(|| Tree::new(self.config));
         Recovered { tree, sessions: self.sessions }
@@ -206,7 +218,8 @@ mod tests {
         }
     }
 
-    /// Differences behind a snapshot whose trailer does not fit at transaction 1, and transactions of these digests.
+    /// Applies transactions with the given digests after a snapshot whose trailer mismatches at
+    /// transaction 1. Returns the recorded digest of each mismatch.
     fn differences(behind: &[Option<i64>]) -> Vec<i64> {
         let mut rebuild = Rebuild::new(TreeConfig::default());
         rebuild.trailer = Some((Zxid(1), 7));
@@ -225,7 +238,7 @@ mod tests {
         assert_eq!(
             differences(&[None, Some(8), right]),
             [7, 8],
-            "a state that was wrong behind it was not right"
+            "a mismatch after the trailer must not be withdrawn by a later match"
         );
         assert_eq!(differences(&[None, right, Some(8)]), [8]);
     }

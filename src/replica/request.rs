@@ -1,4 +1,5 @@
-//! A client's request on its way through the node, first as received and then as a transaction.
+//! The forms that a client's request takes inside the node: first a [`Request`], and then, for a write, a
+//! pending transaction.
 
 use super::audited_write::Asked;
 use super::conn::{Conn, Phase};
@@ -29,25 +30,26 @@ pub struct Request {
     /// The connection's identities when the request arrived.
     pub(super) identities: Identities,
     pub(super) received: Instant,
-    /// Set if a throttle or a limit has refused the request. The error is still sent in the order of the requests.
+    /// Set if a throttle or a limit has refused the request. The request still goes through the core, so that
+    /// the error is sent in order with the other replies.
     pub(super) refusal: Option<Code>,
     /// For `setWatches`: the paths that are not registered yet.
     pub(super) watches: Option<Box<UnsetWatches>>,
 }
 
 impl Request {
-    /// The connection that gets the reply.
+    /// Returns the connection that sent the request.
     pub fn conn(&self) -> &Arc<Conn> {
         &self.conn
     }
 
-    /// When the last byte of its frame was read.
+    /// Returns the time at which the last byte of the request was read.
     pub fn received(&self) -> Instant {
         self.received
     }
 
-    /// Refuses a request that has waited too long for the node. Returns false for a ping and for the close of a
-    /// session, which are never refused for being late.
+    /// Marks a request that has waited too long for the node as throttled, and returns true. Pings and
+    /// `closeSession` are never throttled, so for them this returns false.
     pub fn throttle(&mut self) -> bool {
         let is_exempt = matches!(self.op, Some(OpCode::Ping | OpCode::CloseSession));
         if !is_exempt {
@@ -56,12 +58,13 @@ impl Request {
         !is_exempt
     }
 
-    /// Whether its session is known to this server only.
+    /// Returns whether the request belongs to a local session, which only this server knows.
     pub(super) fn has_local_session(&self) -> bool {
         self.conn.session().is_some_and(|session| session.is_local())
     }
 
-    /// Borrows this queued request as a read.
+    /// Borrows the request in the form that the `read` module takes. Permissions are checked against the
+    /// identities that the connection had when the request arrived.
     pub(super) fn ask<'a>(&'a self, op: OpCode, checks: &'a AclChecks) -> Ask<'a> {
         Ask {
             conn: &self.conn,
@@ -74,15 +77,15 @@ impl Request {
         }
     }
 
-    /// Registers the next batch of paths of a `setWatches`, and returns the units of work. `None` means that the
-    /// request can be answered.
+    /// Registers the next batch of paths of a `setWatches`, and returns the units of work done. Returns
+    /// `None` if there are no paths left to register, in which case the request can be answered.
     #[inline]
     pub(super) fn set_watches(&mut self, shared: &Shared, store: &Store) -> Option<u64> {
         let watches = self.watches.as_mut().filter(|watches| !watches.is_empty())?;
         Some(watches.set_portion(shared, store, &self.conn) as u64)
     }
 
-    /// Queues a reply that consists of its header.
+    /// Queues a reply that has only a header.
     pub(super) fn reply_without_body(&self, shared: &Shared, zxid: Zxid, code: Code, now: Instant) {
         let conn = &self.conn;
         let queued = conn.push(|out| {
@@ -98,19 +101,19 @@ impl Request {
     }
 }
 
-/// A client of this member that waits for a transaction.
+/// The client request that a transaction will answer, if that client is connected to this member.
 #[derive(Debug)]
 pub(super) struct Origin {
     pub conn: Arc<Conn>,
     pub xid: i32,
     pub op: OpCode,
-    /// Kept only if the server audits.
+    /// What the audit trail needs to know about the request. `None` if auditing is disabled.
     pub asked: Option<Box<Asked>>,
-    /// On a learner: the parts of a multi that the client sent as `create2`. The leader's transaction has them as
-    /// `create`, but their results must include the stat.
+    /// On a learner: the positions of the parts of a multi that the client sent as `create2`. The leader's
+    /// transaction contains them as `create`, but their results must include the stat.
     pub create2_parts: Box<[usize]>,
-    /// The request's record and identities, in case it has to be submitted to another leader. `None` for the creation of
-    /// a session, and on a standalone server.
+    /// The request's body and identities, in case it has to be resubmitted to a new leader. `None` for the
+    /// creation of a session, and on a standalone server.
     pub request: Option<(Bytes, Identities)>,
 }
 
@@ -119,6 +122,7 @@ impl Origin {
         Origin { conn, xid, op, asked: None, create2_parts: Box::default(), request: None }
     }
 
+    /// Converts a write request into the origin of its transaction.
     #[inline]
     pub fn of_write(shared: &Shared, op: OpCode, request: Request) -> Origin {
         let Request { conn, xid, record, identities, .. } = request;
@@ -127,11 +131,14 @@ impl Origin {
         Origin { conn, xid, op, asked, create2_parts: Box::default(), request }
     }
 
-    /// The request again, after it is certain that no transaction will come of its first submission. If the request
-    /// was not kept, only the connection is returned.
+    /// Rebuilds the request so that it can be resubmitted. The caller must be certain that the first
+    /// submission will not result in a transaction.
+    ///
+    /// If the request's body was not kept, the connection is returned as the error.
     pub fn into_request(self, received: Instant) -> Result<Request, Arc<Conn>> {
         let Origin { conn, xid, op, asked, request, .. } = self;
-        // The second submission is audited in place of the first. A closed connection has no second one.
+        // The resubmitted request is audited instead of this one. A request on a closed connection is not
+        // resubmitted, so it is still reported as unconfirmed.
         if let Some(asked) = asked.filter(|_| conn.phase() != Phase::Closed) {
             asked.set_result_recorded();
         }
@@ -149,14 +156,17 @@ pub(super) enum Source {
     Own,
     /// Another member or one of its clients.
     Elsewhere,
-    /// A client of this learner. Its [`Origin`] stays in the queue of its session until the transaction is applied.
+    /// A client of this learner. Its [`Origin`] stays in the session's queue until the transaction is
+    /// applied.
     Queued,
-    /// This leader, to record that a client resumes its session here before it answers the connect request.
+    /// This leader, which is recording that a client has resumed its session here. The leader answers the
+    /// connect request when the transaction is applied.
     Resumes(Arc<Conn>, Arc<Session>),
 }
 
 impl Source {
-    /// The connection that counts the request as in flight.
+    /// Returns the connection whose in-flight count includes this transaction's request, unless the request
+    /// is still in a session's queue.
     pub fn into_conn(self) -> Option<Arc<Conn>> {
         match self {
             Source::Client(origin) => Some(origin.conn),
@@ -165,25 +175,25 @@ impl Source {
     }
 }
 
-/// A transaction that is proposed and not yet applied.
+/// A transaction that has been proposed but not yet applied.
 #[derive(Debug)]
 pub(super) struct Pending {
     pub record: Record,
-    /// On a learner: the parts of a long multi that are not decoded into `record` yet.
+    /// On a learner: the parts of a long multi that have not been decoded into `record` yet.
     pub unread: Option<Box<UnreadParts>>,
     pub source: Source,
     pub stages: StageTimes,
 }
 
 impl Pending {
-    /// The number of parts of a multi, and 0 for any other transaction.
+    /// Returns the number of parts of a multi, or 0 for any other transaction.
     #[inline]
     pub fn parts(&self) -> usize {
         let Txn::Multi(parts) = &self.record.txn else { return 0 };
         parts.len() + self.unread.as_ref().map_or(0, |unread| unread.left())
     }
 
-    /// Decodes up to `most` parts. Returns false if all were decoded already.
+    /// Decodes up to `most` further parts of a multi. Returns false if all parts had already been decoded.
     pub fn read_parts(&mut self, most: usize) -> bool {
         let (Txn::Multi(parts), Some(unread)) = (&mut self.record.txn, &mut self.unread) else {
             return false;
@@ -195,14 +205,15 @@ impl Pending {
         true
     }
 
-    /// Gives the decoded parts of a multi the types that the client asked for: see [`Origin::create2_parts`].
+    /// Changes parts of a multi back to `create2` where the client sent that type: see
+    /// [`Origin::create2_parts`].
     pub fn restore_create2_parts(&mut self) {
         if let Source::Client(origin) = &self.source {
             self.record.txn.retype_creates(&origin.create2_parts, kind::CREATE2);
         }
     }
 
-    /// The client of this member that waits for the transaction.
+    /// Returns the request that is waiting for this transaction, if it came from a client of this member.
     pub fn origin(&self) -> Option<&Origin> {
         match &self.source {
             Source::Client(origin) => Some(origin),
@@ -210,7 +221,8 @@ impl Pending {
         }
     }
 
-    /// Separates the transaction from the request that waits for it.
+    /// Detaches and returns the source. The transaction is then applied without a reply, as if another member
+    /// had asked for it.
     pub fn take_source(&mut self) -> Source {
         std::mem::replace(&mut self.source, Source::Elsewhere)
     }

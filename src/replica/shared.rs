@@ -1,11 +1,23 @@
-//! The state that connection tasks and the core share.
+//! The state that the connection tasks share with the core.
 //!
-//! # Invariants
+//! Only the core changes the replicated state. Connection tasks lock the store for reading and answer reads
+//! from it in parallel. The only other writer is a thread that begins or ends a snapshot.
 //!
-//! * Locks are taken in this order: the store, the table of connections, a connection's queue, the watches. The session
-//!   tracker may be locked while the store is held, and no other lock is taken while it is.
-//! * Only the core changes the replicated state. Another thread locks the store for writing only to begin or end a
-//!   snapshot.
+//! # Lock order
+//!
+//! To avoid deadlocks, every thread takes locks in this order:
+//!
+//! 1. the store
+//! 2. the table of connections
+//! 3. a connection's outgoing queue
+//! 4. the watches
+//!
+//! For example, a read holds the store, encodes its reply into the connection's queue, and registers its
+//! watch while it holds both. When the core notifies watchers, it therefore has to release the watches before
+//! it locks the connections.
+//!
+//! The session tracker may be locked while the store is held, but no other lock may be taken while the
+//! tracker is held. The `conn` module describes the order of the locks inside a connection.
 
 use super::config::ReplicaConfig;
 use super::conn::Conn;
@@ -24,28 +36,32 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// The part of a node that many threads use at once.
+/// The part of a node that several threads use concurrently.
 pub struct Shared {
     pub(super) config: ReplicaConfig,
     store: RwLock<Store>,
     pub(super) conns: Mutex<HashMap<ConnId, Arc<Conn>>>,
     pub(super) watches: Mutex<Watches>,
-    /// Whether the store shows a transaction whose watchers have not all been notified. Set under the store's write lock.
+    /// Whether the store contains a transaction whose watchers have not all been notified yet. Connection
+    /// threads do not answer reads while this is set. It is set under the store's write lock, so a reader
+    /// that sees the transaction also sees the flag.
     pub(super) delivering: AtomicBool,
-    /// Allows one listing of watches by connection at a time. Locked before the watches.
+    /// Ensures that only one thread at a time lists the watches by connection. Must be locked before
+    /// `watches`.
     listing: Mutex<()>,
     pub(super) sessions: Mutex<Tracker>,
     pub(super) lease: Lease,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
     outstanding: AtomicUsize,
-    /// The total size of the large ones among them.
+    /// The total size of the unanswered requests that are at least `LARGE_REQUEST` bytes long.
     outstanding_bytes: AtomicUsize,
     pub(super) observer: Arc<dyn Observe>,
-    /// Whether the observer audits.
+    /// The cached result of [`Observe::audits`].
     audited: bool,
-    /// False on a standalone server.
+    /// Whether this server is a member of an ensemble, as opposed to a standalone server.
     is_member: bool,
-    /// Whether connections are held between two roles. All their requests then go to the core.
+    /// Whether connections are being held open between two roles. While they are, every request goes to the
+    /// core, including reads.
     is_holding: AtomicBool,
 }
 
@@ -83,7 +99,7 @@ impl Shared {
         }
     }
 
-    /// The node's settings.
+    /// Returns the node's settings.
     pub fn config(&self) -> &ReplicaConfig {
         &self.config
     }
@@ -92,7 +108,7 @@ impl Shared {
         self.is_member
     }
 
-    /// Whether established connections stay open although the member has no role.
+    /// Returns whether established connections are being held open while the member has no role.
     #[inline]
     pub fn is_holding(&self) -> bool {
         self.is_holding.load(Ordering::Acquire)
@@ -102,14 +118,19 @@ impl Shared {
         self.is_holding.store(is_holding, Ordering::Release);
     }
 
-    /// Locks the state for reading. Applying waits for the guard, so keep it short. The state may show the first parts of a
-    /// long multi.
+    /// Locks the store for reading.
+    ///
+    /// The core cannot apply transactions while the guard exists, so release it quickly. The tree may contain
+    /// a long transaction that is only partly applied.
     pub fn store(&self) -> RwLockReadGuard<'_, Store> {
         self.store.read()
     }
 
-    /// The state, if a client may see it now. Otherwise its request has to wait in the core for the rest of a multi,
-    /// or for the events of the last change.
+    /// Locks the store for reading, or returns `None` if clients must not see it at the moment.
+    ///
+    /// That is the case while a long transaction is partly applied, and while notifications for the last
+    /// transaction are still being queued. The caller then passes the request to the core, which answers it
+    /// afterwards.
     #[inline]
     pub(super) fn store_for_clients(&self) -> Option<RwLockReadGuard<'_, Store>> {
         let store = self.store.read();
@@ -117,65 +138,70 @@ impl Shared {
         (whole && !self.delivering.load(Ordering::Acquire)).then_some(store)
     }
 
-    /// Like [`Shared::store_for_clients`], except that a ping need not wait for a long transaction: its reply shows only
-    /// the last zxid, which does not move before the transaction is whole.
+    /// Like [`Shared::store_for_clients`], except that a ping does not have to wait for a partly applied
+    /// transaction. A ping's reply contains only the last zxid, which does not advance until the transaction
+    /// is complete.
     #[inline]
     pub(super) fn store_for(&self, op: OpCode) -> Option<RwLockReadGuard<'_, Store>> {
         if op != OpCode::Ping {
             return self.store_for_clients();
         }
         let store = self.store.read();
+        // Even a ping waits for notifications, because the client must not learn a transaction's zxid before
+        // its events.
         (!self.delivering.load(Ordering::Acquire)).then_some(store)
     }
 
-    /// Locks the state for writing.
+    /// Locks the store for writing.
     pub fn store_mut(&self) -> RwLockWriteGuard<'_, Store> {
         self.store.write()
     }
 
-    /// Runs `look` on the watch tables.
+    /// Calls `look` with the watch tables locked.
     pub fn with_watches<R>(&self, look: impl FnOnce(&Watches) -> R) -> R {
         look(&self.watches.lock())
     }
 
-    /// Runs `look` on the session tracker.
+    /// Calls `look` with the session tracker locked.
     pub fn with_sessions<R>(&self, look: impl FnOnce(&Tracker) -> R) -> R {
         look(&self.sessions.lock())
     }
 
-    /// The connections that have sent a connect request.
+    /// Returns the connections that have sent a connect request.
     pub fn connections(&self) -> Vec<Arc<Conn>> {
         self.conns.lock().values().cloned().collect()
     }
 
-    /// Whether the lease allows sending to this client now. If not, its connection is woken when the lease
-    /// has been renewed.
+    /// Returns whether the lease allows sending to this client now. If not, the connection is woken when the
+    /// lease is renewed.
     #[inline]
     pub fn may_send(&self, conn: &Arc<Conn>, now: Instant) -> bool {
         self.lease.may_send(conn, now, &*self.observer)
     }
 
-    /// Drops the reference to a closed connection, which a member without a leader would otherwise keep indefinitely.
+    /// Removes a closed connection from those that are waiting for the lease. Without a leader the lease is
+    /// never renewed, so the member would otherwise keep the connection in memory indefinitely.
     pub fn stop_waiting_for_lease(&self, conn: &Conn) {
         self.lease.stop_waiting(conn.id);
     }
 
-    /// Entries of the tree and of the watch tables that any thread has gone through since the last call.
+    /// Returns the number of tree and watch table entries that all threads have visited since the last call.
     pub fn take_visited(&self) -> u64 {
         self.store().tree.take_visited() + self.watches.lock().take_swept()
     }
 
-    /// The number of requests that the core has not answered yet.
+    /// Returns the number of requests that the core has not answered yet.
     pub fn outstanding(&self) -> usize {
         self.outstanding.load(Ordering::Relaxed)
     }
 
-    /// Whether so much is in flight that connections with requests of their own in flight are not read.
+    /// Returns whether more than `limit` requests, or too many bytes, are in flight. If so, the server stops
+    /// reading from connections that already have a request in flight.
     pub fn is_full(&self, limit: usize) -> bool {
         self.outstanding() > limit || self.outstanding_bytes.load(Ordering::Relaxed) > OUTSTANDING_BYTES
     }
 
-    /// Counts a request that is going to the core.
+    /// Counts a request of size `bytes` as in flight before it is passed to the core.
     pub(super) fn begin_flight(&self, conn: &Conn, bytes: usize) {
         conn.begin_flight();
         self.outstanding.fetch_add(1, Ordering::Relaxed);
@@ -185,8 +211,8 @@ impl Shared {
         }
     }
 
-    /// Counts a request as ended. The caller also has to call [`Shared::subtract_outstanding`], which it can do for many
-    /// requests at once.
+    /// Removes a request from its connection's in-flight count and from the byte total. The caller must also
+    /// call [`Shared::subtract_outstanding`], which is separate so that one call can cover many requests.
     pub(super) fn end_flight(&self, conn: &Conn) {
         match conn.end_flight() {
             0 => {}
@@ -202,11 +228,12 @@ impl Shared {
         self.observer.note(event);
     }
 
+    /// Passes a large structure to the observer, which frees it on another thread.
     pub(super) fn discard(&self, entries: usize, table: impl Send + 'static) {
         self.observer.discard(entries, Box::new(table));
     }
 
-    /// Whether the observer wants [`Shared::decided`].
+    /// Returns whether auditing is enabled, so that [`Shared::decided`] has to be called.
     pub(super) fn audited(&self) -> bool {
         self.audited
     }
@@ -217,8 +244,9 @@ impl Shared {
 }
 
 impl Shared {
-    /// The sizes of the table of data watches. The watches of closed connections are removed first, in batches.
+    /// Returns the size of the table of data watches, after removing the watches of closed connections.
     pub fn watch_summary(&self) -> WatchSummary {
+        // The lock is released after each batch, so that other threads are not blocked for long.
         loop {
             let mut watches = self.watches.lock();
             if !watches.sweep(WATCHES_SWEPT_AT_ONCE) {
@@ -227,13 +255,13 @@ impl Shared {
         }
     }
 
-    /// Calls `visit` for the data watches, grouped by path, until it breaks. The table is locked for one batch at a time,
-    /// and never while `visit` runs.
+    /// Calls `visit` for each data watch, grouped by path, until it returns `Break`. The table is locked for
+    /// one batch at a time, and never while `visit` runs.
     pub fn watches_by_path(&self, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
         self.list_watches(Listing::by_path(), visit);
     }
 
-    /// Like [`Shared::watches_by_path`], grouped by connection.
+    /// Like [`Shared::watches_by_path`], but grouped by connection.
     pub fn watches_by_connection(&self, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
         let _one_at_a_time = self.listing.lock();
         self.list_watches(Listing::by_connection(), visit);

@@ -1,9 +1,10 @@
-//! A point-in-time view of the replicated state, which is read while transactions continue to be applied.
+//! A point-in-time view of the replicated state, which can be read while transactions continue to be applied.
 //!
 //! # Invariants
 //!
-//! * The output is the state at [`SnapshotTask::zxid`], whatever is applied meanwhile.
-//! * Every task must be ended, or the tree keeps old versions of znodes for ever.
+//! * The output is the state at [`SnapshotTask::zxid`], regardless of what is applied in the meantime.
+//! * Every task must be passed to [`Shared::end_snapshot`]. Otherwise the tree keeps old versions of znodes
+//!   forever.
 
 use super::shared::Shared;
 use crate::tree::SnapshotCursor;
@@ -11,19 +12,19 @@ use crate::types::{Zxid, mutant};
 
 /// A snapshot in progress.
 #[derive(Debug)]
-#[must_use = "a snapshot that begins must be ended"]
+#[must_use = "a snapshot must be passed to `end_snapshot`"]
 pub struct SnapshotTask {
     cursor: SnapshotCursor,
     sessions: Vec<(i64, i32)>,
 }
 
 impl SnapshotTask {
-    /// The last transaction that it contains.
+    /// Returns the zxid of the last transaction in the snapshot.
     pub fn zxid(&self) -> Zxid {
         self.cursor.zxid()
     }
 
-    /// The tree's digest at that point, where digests are kept.
+    /// Returns the tree's digest as of the snapshot, with its zxid, or `None` if digests are disabled.
     pub fn digest(&self) -> Option<(Zxid, i64)> {
         self.cursor.digest()
     }
@@ -33,12 +34,13 @@ impl SnapshotTask {
         self.cursor.encode_head(&self.sessions, out);
     }
 
-    /// Whether the last znode has been written. False if the database was replaced meanwhile.
+    /// Returns whether the last znode has been written. This stays false if the database was replaced during
+    /// the snapshot.
     pub fn is_complete(&self) -> bool {
         self.cursor.is_complete()
     }
 
-    /// Znodes written so far.
+    /// Returns the number of znodes written so far.
     pub fn nodes(&self) -> u64 {
         self.cursor.nodes()
     }
@@ -52,6 +54,7 @@ impl Shared {
         if !store.tree.is_whole() {
             return None;
         }
+        // The sessions are copied under the same lock, so that they belong to the same zxid as the tree.
         let mut sessions: Vec<(i64, i32)> = store.sessions.iter().map(|(id, t)| (*id, *t)).collect();
         let cursor = store.tree.begin_snapshot();
         // Sorting does not need the lock.
@@ -63,15 +66,18 @@ impl Shared {
         Some(SnapshotTask { cursor, sessions })
     }
 
-    /// Appends about `budget` bytes of encoded znodes, parents first; false when that was all.
-    /// The store is held for reading meanwhile: the budget bounds how long an apply waits.
+    /// Appends about `budget` bytes of encoded znodes to `out`, parents before children. Returns false when
+    /// no znodes are left.
+    ///
+    /// The store is locked for reading during the call, so `budget` limits how long the core may have to
+    /// wait.
     pub fn snapshot_chunk(&self, task: &mut SnapshotTask, budget: usize, out: &mut Vec<u8>) -> bool {
         self.store().tree.snapshot_chunk(&mut task.cursor, budget, out)
     }
 
     /// Ends a snapshot and frees the old versions of znodes that it needed.
     pub fn end_snapshot(&self, task: SnapshotTask) {
-        // The leftovers are freed at the end of the function, after the lock is released.
+        // Binding the old versions to a variable delays freeing them until after the lock has been released.
         let _leftovers = self.store_mut().tree.end_snapshot(task.cursor);
     }
 }

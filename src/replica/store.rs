@@ -1,20 +1,20 @@
-//! The replicated state.
+//! The replicated state: the tree and the table of global sessions.
 
 use crate::tree::Tree;
 use crate::txn::{Record, Txn};
 use std::collections::HashMap;
 
-/// The replicated state: what a snapshot holds.
+/// The state that all members share, and that a snapshot contains.
 #[derive(Debug)]
 pub struct Store {
-    /// Znodes.
+    /// The znodes.
     pub tree: Tree,
-    /// Committed sessions and their time-outs, ms.
+    /// The committed sessions, with their timeouts in milliseconds.
     pub sessions: HashMap<i64, i32>,
 }
 
 impl Store {
-    /// The owners of ephemerals that are not in the session table, sorted.
+    /// Returns the sorted ids of the sessions that own ephemerals but are missing from the session table.
     pub(super) fn orphans(&self) -> Vec<i64> {
         let mut orphans: Vec<i64> =
             self.tree.ephemeral_sessions().filter(|id| !self.sessions.contains_key(id)).collect();

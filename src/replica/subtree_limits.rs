@@ -1,10 +1,12 @@
 //! Limits on the size of a subtree (`limit.<name>.znodes`, `limit.<name>.stored`).
 //!
-//! A write is judged by the counts that the tree keeps plus the [`PendingGrowth`] of the writes that were admitted before
-//! it, which include the earlier parts of its own multi. Its cost does not depend on the size of the subtree.
+//! A write is checked against the usage counters that the tree maintains, plus the [`PendingGrowth`] of the
+//! writes that were admitted before it. Those include the earlier parts of the same multi. The cost of a
+//! check does not depend on the size of the subtree.
 //!
-//! A write that does not add anything is never refused. Space that the server frees itself (ephemerals of a closed
-//! session, empty containers, expired TTL znodes) becomes available when that transaction is applied.
+//! A write that adds nothing is never refused. When the server itself deletes znodes (ephemerals of a closed
+//! session, empty containers, expired TTL znodes), the space becomes available only once that transaction is
+//! applied.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,11 +17,12 @@ use crate::types::path::{self, is_at_or_below};
 use crate::types::{Usage, Zxid};
 use parking_lot::RwLock;
 
-/// The limits in force, by the root of their subtree. They change while the server runs.
+/// The current limits, keyed by the root of their subtree. They can be changed while the server runs, and all
+/// clones see the change.
 #[derive(Clone, Debug, Default)]
 pub struct SubtreeLimits(Arc<RwLock<BTreeMap<Arc<str>, Capacity>>>);
 
-/// The strictest limits of one subtree.
+/// The limits of one subtree. If several are configured for it, the strictest ones apply.
 #[derive(Clone, Copy, Debug, Default)]
 struct Capacity {
     znodes: Option<u64>,
@@ -34,7 +37,7 @@ pub(super) struct Growth {
 }
 
 impl SubtreeLimits {
-    /// Starts with the limits of a configuration.
+    /// Creates the set from the configured limits.
     pub fn new(limits: &[Limit]) -> SubtreeLimits {
         let all = SubtreeLimits::default();
         all.set(limits);
@@ -56,7 +59,7 @@ impl SubtreeLimits {
         *self.0.write() = subtrees;
     }
 
-    /// The first limit that a write to `path` would exceed.
+    /// Returns the first limit that a write to `path` would exceed, if any.
     pub(super) fn excess(
         &self,
         tree: &Tree,
@@ -69,6 +72,7 @@ impl SubtreeLimits {
             let used = pending.usage_after(tree, root);
             let check = |kind, used: u64, added: i64, limit: Option<u64>| {
                 let usage = used.saturating_add_signed(added);
+                // A write that adds nothing is allowed even if the subtree is already over its limit.
                 let limit = limit.filter(|limit| added > 0 && usage > *limit)?;
                 let [usage, limit] = [usage, limit].map(|n| i64::try_from(n).unwrap_or(i64::MAX));
                 let namespace = path::top(path).unwrap_or_default().to_owned();
@@ -119,7 +123,7 @@ impl Growth {
     }
 }
 
-/// What the transactions that are admitted but not yet applied add to the limited subtrees.
+/// The growth of the limited subtrees from transactions that are admitted but not yet applied.
 #[derive(Debug, Default)]
 pub(super) struct PendingGrowth {
     /// One entry for each transaction and subtree, oldest first.
@@ -137,21 +141,23 @@ struct Entry {
 
 #[derive(Debug, Default)]
 struct PendingSubtree {
+    /// The number of entries in `PendingGrowth::entries` that belong to this subtree.
     entries: usize,
-    /// The sum of its entries.
+    /// The sum of those entries.
     total: Growth,
-    /// [`PendingGrowth::usage_after`] as of the last write that was admitted.
+    /// The result of [`PendingGrowth::usage_after`] after the most recently admitted write.
     last_usage: Usage,
 }
 
 impl PendingGrowth {
-    /// The size of a subtree when all admitted writes are applied.
+    /// Returns the size that a subtree will have once all admitted writes are applied.
     fn usage_after(&self, tree: &Tree, root: &str) -> Usage {
         let applied = || tree.usage(root).unwrap_or_default();
         match self.subtrees.get(root) {
             None => applied(),
             Some(pending) if tree.is_whole() => pending.total.applied_to(applied()),
-            // A long multi is applied in steps. Until the last one, its parts are in the tree and in `total` as well.
+            // A long multi is partly applied. Its applied parts are counted both in the tree and in `total`,
+            // so the sum would count them twice.
             Some(pending) => pending.last_usage,
         }
     }
@@ -161,6 +167,7 @@ impl PendingGrowth {
         let subtree = self.subtrees.entry(Arc::clone(root)).or_default();
         subtree.last_usage = usage;
         subtree.total.add(growth);
+        // The parts of a multi have the same zxid, and share one entry per subtree.
         let mut of_transaction = self.entries.iter_mut().rev().take_while(|entry| entry.zxid == zxid);
         if let Some(entry) = of_transaction.find(|entry| entry.root == *root) {
             entry.growth.add(growth);
@@ -170,7 +177,7 @@ impl PendingGrowth {
         }
     }
 
-    /// The tree's own counts now include all transactions up to `zxid`.
+    /// Forgets the transactions up to `zxid`, because the tree's own counters now include them.
     pub fn applied(&mut self, zxid: Zxid) {
         while self.entries.front().is_some_and(|entry| entry.zxid <= zxid)
             && let Some(entry) = self.entries.pop_front()
@@ -179,7 +186,7 @@ impl PendingGrowth {
         }
     }
 
-    /// The newest transaction, `zxid`, has failed and changes nothing.
+    /// Forgets the growth of the most recent transaction, `zxid`, because it has failed.
     pub fn undo(&mut self, zxid: Zxid) {
         while self.entries.back().is_some_and(|entry| entry.zxid == zxid)
             && let Some(entry) = self.entries.pop_back()
@@ -190,7 +197,7 @@ impl PendingGrowth {
         }
     }
 
-    /// Takes an entry out of the total of its subtree. Returns the subtree if it has further entries.
+    /// Subtracts an entry from the total of its subtree. Returns the subtree if it still has other entries.
     fn subtract(&mut self, entry: &Entry) -> Option<&mut PendingSubtree> {
         let subtree = self.subtrees.get_mut(&entry.root).expect("every entry belongs to a subtree");
         subtree.total.add(entry.growth.reversed());

@@ -1,4 +1,7 @@
-//! The node by itself: requests in, proofs in, frames out.
+//! Tests of a single node without network or disk. They feed it requests and durability notices, and check
+//! the frames that it sends.
+//!
+//! This file contains the shared test harness.
 
 mod bounds;
 mod close;
@@ -41,6 +44,7 @@ impl Wake for NoWake {
     fn wake(&self) {}
 }
 
+/// An observer that records digest mismatches, dropped connections and authentication failures.
 #[derive(Default)]
 struct Notes(Mutex<Vec<String>>);
 impl Observe for Notes {
@@ -55,7 +59,7 @@ impl Observe for Notes {
     }
 }
 
-/// A node, its clock and its imaginary disk.
+/// A node with a simulated clock and disk.
 struct World {
     node: Node,
     shared: Arc<Shared>,
@@ -63,7 +67,7 @@ struct World {
     next_conn: u64,
     unsynced: Option<Zxid>,
     notes: Arc<Notes>,
-    /// The last SASL token that was taken.
+    /// The xid and token of the last SASL request.
     token: Option<(i32, Option<Vec<u8>>)>,
 }
 
@@ -72,9 +76,9 @@ impl World {
         World::made(ReplicaConfig::standalone, Node::new, adjust)
     }
 
-    /// A member of an ensemble that looks for a leader.
+    /// Creates a member of an ensemble that has no leader yet.
     fn member(id: i64, adjust: impl FnOnce(&mut ReplicaConfig)) -> World {
-        // These nodes run without the protocol, which would confirm a leader's syncs.
+        // These nodes run without the replication protocol, so nothing would confirm a leader's syncs.
         let config = |s: &Settings, seed| ReplicaConfig {
             linearizable_sync: false,
             ..ReplicaConfig::member(s, ServerId(id), seed)
@@ -113,6 +117,7 @@ impl World {
         Conn::new(ConnId(self.next_conn), peer, false, self.now, Arc::new(NoWake))
     }
 
+    /// Passes a frame to the node. Returns false if the connection has to be closed.
     fn feed(&mut self, conn: &Arc<Conn>, body: &[u8]) -> bool {
         match accept(&self.shared, conn, body, self.now.mono, self.now, false) {
             Accepted::Answered => true,
@@ -128,7 +133,7 @@ impl World {
         }
     }
 
-    /// The log thread's part: everything appended becomes durable.
+    /// Acts as the disk thread: makes everything that was appended durable.
     fn sync(&mut self) {
         let mut appends = Vec::new();
         self.node.take_appends(&mut appends);
@@ -140,7 +145,8 @@ impl World {
         }
     }
 
-    /// Takes steps, and syncs, until nothing is left; how many.
+    /// Alternates between syncing and running turns until the node has no work left. Returns the number of
+    /// turns.
     fn work_off(&mut self) -> usize {
         let step = |_: &usize| {
             self.sync();
@@ -153,7 +159,7 @@ impl World {
         (0..10_000).take_while(step).count()
     }
 
-    /// What this leader says of a session that a learner asks about.
+    /// Returns whether this leader confirms a session that a learner asks it to revalidate.
     fn revalidate(&mut self, link: LearnerLink, touch: Touch) -> bool {
         let mut words = Vec::new();
         self.node.revalidate(link, touch, self.now);
@@ -217,7 +223,8 @@ impl World {
         out
     }
 
-    /// One request, synced, its reply's header and body; events that came before it are dropped.
+    /// Sends one request, runs the node until it is idle, and returns the reply's header and body. Any frames
+    /// before the reply are discarded.
     fn ask(&mut self, conn: &Arc<Conn>, op: OpCode, request: &Request<'_>) -> (ReplyHeader, Vec<u8>) {
         self.send(conn, 7, op, request);
         self.work_off();
@@ -249,12 +256,12 @@ fn headers(frames: &[Vec<u8>]) -> Vec<(i32, i32)> {
     frames.iter().map(|f| ReplyHeader::decode(&mut Reader::new(f)).unwrap()).map(|h| (h.xid, h.err)).collect()
 }
 
-/// Everything up to here is on an imaginary disk.
+/// Returns a proof that everything up to `zxid` is durable, without any real disk.
 fn durable(zxid: Zxid) -> Durable<Zxid> {
     Durable::new(zxid, &Synced::by_disk())
 }
 
-/// A learner whose link has the same number as the learner itself.
+/// Returns a learner whose server id and link id are both `number`.
 const fn learner(number: u64) -> LearnerLink {
     LearnerLink { server: crate::types::ServerId(number as i64), link: LinkId(number) }
 }

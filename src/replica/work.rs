@@ -1,30 +1,35 @@
-//! Bounds the work of one step, and shares a turn among the kinds of unfinished work.
+//! Limits the work done in one step, and shares the core fairly among the kinds of unfinished work.
 //!
-//! The state machine has no clock, so work is counted in units of a few microseconds each: see
-//! [`STEP_WORK`]. Code that does work calls [`WorkMeter::charge`], also outside a step. A loop
-//! that a client can make long takes a [`Budget`] and stops when it is spent. The item that crosses the limit is
-//! finished, so every step makes progress.
+//! The core must keep handling pings, proposals and acknowledgements while it does expensive work, so that
+//! work is split up. In each *turn* the scheduler (`node::scheduler`) lets every [`Task`] take one bounded
+//! *step*. Between turns, the I/O layer delivers new inputs and sends the output.
+//!
+//! The state machine has no clock, so work is measured in units that take a few microseconds each: see
+//! [`STEP_WORK`]. Any code that does work calls [`WorkMeter::charge`], even outside a step. A loop whose
+//! length depends on client input takes a [`Budget`] and stops when the budget is spent. The item that
+//! exceeds the budget is still finished, so every step makes progress.
 
 use crate::limits::STEP_WORK;
 use crate::types::Instant;
 
-/// A deadline that has always passed.
+/// A deadline that is always in the past, for work that is due immediately.
 pub(super) const AT_ONCE: Instant = Instant(0);
 
-/// The total work done since the node started. Equal inputs give equal totals.
+/// Counts the units of work done since the node started. The count is deterministic: the same inputs give the
+/// same total.
 #[derive(Debug, Default)]
 pub(super) struct WorkMeter {
     done: u64,
 }
 
-/// The work that one task may do in one step, as a reading of the [`WorkMeter`] at which it must stop.
+/// The work that one task may do in one step, stored as the [`WorkMeter`] total at which the task must stop.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {
     end: u64,
 }
 
 impl Budget {
-    /// Already spent: whatever is left waits for the next step.
+    /// A budget that is already spent, so that any remaining work waits for the next step.
     pub const NONE: Budget = Budget { end: 0 };
     /// For work that is bounded in another way.
     pub const UNLIMITED: Budget = Budget { end: u64::MAX };
@@ -40,7 +45,7 @@ impl WorkMeter {
         self.done
     }
 
-    /// The task's share, counted from now.
+    /// Returns a budget that allows the task its share of work, starting now.
     #[inline]
     pub fn budget(&self, task: Task) -> Budget {
         Budget { end: self.done + task.share() }
@@ -59,11 +64,11 @@ pub(super) enum Task {
     Commits,
     /// On a learner: answer the requests that waited for an earlier request of their session.
     HeldReads,
-    /// Remove the outstanding changes of applied transactions.
+    /// Remove applied transactions from `OutstandingChanges`.
     Cleanup,
     /// Free the watches of closed connections.
     WatchSweep,
-    /// Admit a long request, and the inputs that arrived in the meantime.
+    /// Continue admitting a long request, and then the inputs that arrived in the meantime.
     Admission,
     /// Find and close expired sessions.
     SessionExpiry,
@@ -82,8 +87,8 @@ impl Task {
         Task::NodeExpiry,
     ];
 
-    /// The units of work that the task may do in one turn. A task with the share 0 handles a fixed number of items
-    /// instead: `CHANGES_AT_ONCE`, `WATCHES_SWEPT_AT_ONCE` or `REAPED_AT_ONCE`.
+    /// Returns the units of work that the task may do in one turn. A task whose share is 0 handles a fixed
+    /// number of items instead: `CHANGES_AT_ONCE`, `WATCHES_SWEPT_AT_ONCE` or `REAPED_AT_ONCE`.
     const fn share(self) -> u64 {
         match self {
             Task::Commits => STEP_WORK,
@@ -93,33 +98,41 @@ impl Task {
     }
 }
 
-/// The order in which `N` tasks get a resource that one of them can hold across turns.
+/// Round-robin order for `N` tasks that compete for a resource which a task can hold for several turns.
 ///
-/// When a task keeps the resource, the task after it is the first to run once the resource is free again. A task
-/// therefore waits for at most one long operation of each competitor, however heavy the load.
+/// There are two such resources: the tree and the next zxid. When a task holds on to the resource, the task
+/// after it runs first once the resource is free again. A task therefore waits for at most one long operation
+/// of each competitor, however heavy the load is.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rotation<const N: usize> {
     tasks: [Task; N],
+    /// The index of the task that runs first in the next turn.
     first: usize,
 }
 
 impl<const N: usize> Rotation<N> {
-    /// `tasks` is the order while none of them keeps the resource.
+    /// Creates a rotation that runs `tasks` in the given order as long as none of them holds on to the
+    /// resource.
     pub const fn new(tasks: [Task; N]) -> Rotation<N> {
         Rotation { tasks, first: 0 }
     }
 
-    /// Runs each task once, until the resource is taken. `run` returns whether it is taken after the task's step. The
-    /// result is the order for the next turn.
+    /// Runs each task once, stopping early if the resource is held. Returns the rotation for the next turn.
+    ///
+    /// `is_taken` is whether the resource is held on entry. `run` runs one step of a task, and returns
+    /// whether the resource is held afterwards.
     #[inline]
     #[must_use]
     pub fn run(self, mut is_taken: bool, mut run: impl FnMut(Task) -> bool) -> Rotation<N> {
         for position in (self.first..N).chain(0..self.first) {
             if is_taken {
+                // This task did not get to run, so it goes first when the resource is free again.
                 return Rotation { first: position, ..self };
             }
             is_taken = run(self.tasks[position]);
         }
+        // If the last task holds the resource, the task after it is the one that ran first, so the order
+        // stays the same. Otherwise no task is waiting, and the default order applies again.
         if is_taken { self } else { Rotation::new(self.tasks) }
     }
 }

@@ -1,21 +1,30 @@
-//! The state that admission sees: the tree, overlaid with the changes that are admitted but not yet applied
-//! (`ZooKeeperServer.outstandingChanges`).
+//! The state that admission checks against: the tree, overlaid with the changes that are admitted but not yet
+//! applied. This corresponds to `ZooKeeperServer.outstandingChanges`.
 //!
-//! Each path with a change has a numbered entry. Entries and their strings are reused, so a path that is written again
-//! and again causes no allocation.
+//! Each path with an outstanding change has an *entry*, which holds the znode's state after the last admitted
+//! transaction that touched it. Entries are identified by their index in a vector. They are reused together
+//! with their strings, so writing the same path repeatedly does not allocate.
+//!
+//! Every change also appends a *change record*, which is a zxid and an entry index, to a queue in zxid order.
+//! When a transaction is applied, its records become *obsolete*. They are then removed in batches, and an
+//! entry is freed along with its last record.
+//!
+//! Closing a session is a special case, because a session can have millions of ephemerals. Those that have no
+//! entry do not get one. Instead, the session is added to `closed_sessions`, which hides its ephemerals in
+//! the tree until the close is applied.
 //!
 //! # Invariants
 //!
-//! * A change holds the znode's state after the last admitted transaction that touched it. It is removed when that
-//!   transaction is applied or some steps later, and until then it agrees with the tree.
-//! * [`OutstandingChanges::digest`] is the digest that the tree will have when everything admitted is applied.
-//! * A failed multi leaves no trace, because its changes are undone in reverse order. No change is removed while a multi
-//!   is open, since undoing would bring it back for good, nor while a close is open ([`OutstandingChanges::pin`]).
-//! * A [`ChangeSlot`] stays valid until the next change of its own path.
-//! * `owned` lists exactly the entries whose znode has an owner, so the cost of closing a session depends only on that
-//!   session, however much else is in flight.
-//! * When a session closes, its ephemerals without a change get none. Instead `ended` lists the session until the close is
-//!   applied, which hides them.
+//! * An entry whose last transaction has been applied agrees with the tree, so it is harmless to remove it
+//!   late.
+//! * [`OutstandingChanges::digest`] is the digest that the tree will have once all admitted transactions are
+//!   applied.
+//! * A failed multi leaves no trace, because its changes are undone in reverse order.
+//! * Nothing is removed while a multi or a close is being admitted ([`OutstandingChanges::pin`]). Undoing a
+//!   multi could otherwise restore a change whose record is gone, and that change would never be removed.
+//! * A [`ChangeSlot`] stays valid until the next change to its own path.
+//! * `owned` lists exactly the entries whose znode has an owner. The cost of closing a session therefore
+//!   depends only on that session, however many other changes are outstanding.
 
 use crate::error::Code;
 use crate::limits::{CHANGES_AT_ONCE, CHANGES_KEPT};
@@ -28,23 +37,24 @@ use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::BuildHasher;
 
-/// A node as admission sees it.
+/// The state of a znode as admission sees it.
 #[derive(Clone, Debug)]
 pub struct NodeState {
-    /// Raw stat.
+    /// The stat as it is stored, rather than as clients see it.
     pub stat: StatPersisted,
     pub children: i64,
-    /// The number of the next sequential child. It equals `stat.cversion` until the counter overflows: the tree only
-    /// ever raises its counter, while ZooKeeper's admission wraps it for as long as the node has outstanding changes.
+    /// The number for the next sequential child. It equals `stat.cversion` until the counter overflows. After
+    /// that they differ, because the tree never lowers its counter, whereas ZooKeeper's admission lets it
+    /// wrap around for as long as the znode has outstanding changes.
     pub sequence: i32,
     pub acl: AclList,
-    /// The node's digest ([`digest::of`]) with this stat.
+    /// The znode's digest ([`digest::of`]) for this stat.
     pub digest: u32,
     pub data_len: i64,
 }
 
 impl NodeState {
-    /// The same node with another stat.
+    /// Replaces the stat and updates the digest to match.
     pub fn with_stat(mut self, stat: StatPersisted) -> NodeState {
         self.digest = digest::moved(self.digest, &self.stat, &stat);
         self.stat = stat;
@@ -65,13 +75,13 @@ impl NodeState {
     }
 }
 
-/// What a setData changes of a node.
+/// The fields of a znode that a `setData` changes.
 #[derive(Clone, Copy, Debug)]
 pub struct NewData {
     pub zxid: Zxid,
     pub mtime: i64,
     pub version: i32,
-    /// The node's digest from now on.
+    /// The znode's digest after the change.
     pub digest: u32,
     pub len: i64,
 }
@@ -80,17 +90,20 @@ pub struct NewData {
 #[derive(Clone, Copy, Debug)]
 pub struct ChangeSlot {
     hash: u64,
+    /// The index of the path's entry, if it has one.
     number: Option<u32>,
 }
 
+/// The state of a znode after the transaction `zxid`.
 #[derive(Debug)]
 struct Change {
     zxid: Zxid,
-    /// `None`: deleted.
+    /// `None` if the transaction deletes the znode.
     state: Option<NodeState>,
 }
 
-/// The entry of a path. When its change is removed, the string is kept for the next path.
+/// The entry for one path. When the entry is freed, its string is kept so that another path can reuse the
+/// allocation.
 #[derive(Debug, Default)]
 struct Entry {
     path: String,
@@ -98,40 +111,43 @@ struct Entry {
     change: Option<Change>,
 }
 
-/// Admitted and not yet applied changes.
+/// The changes that have been admitted but not yet applied.
 #[derive(Debug, Default)]
 pub struct OutstandingChanges {
     entries: Vec<Entry>,
-    /// The numbers of the entries that have a change, by path.
+    /// The indexes of the entries that are in use, by path.
     by_path: HashTable<u32>,
-    /// The numbers of the entries that have none.
+    /// The indexes of the free entries.
     free: Vec<u32>,
+    /// The change records, oldest first. Each is a zxid and the index of the entry that it changed.
     order: VecDeque<(Zxid, u32)>,
-    /// Entries at the front of `order` whose transactions are applied.
+    /// The number of records at the front of `order` whose transactions have been applied.
     needless: usize,
-    /// No record may be removed, because a multi or a close is being admitted.
+    /// Set while a multi or a close is being admitted. No record may be removed during that time.
     pinned: bool,
-    /// The owner and the entry's number for each change whose znode has an owner.
+    /// The owner and index of each entry whose znode has an owner.
     owned: BTreeSet<(i64, u32)>,
-    /// Sessions whose close is admitted but not applied.
+    /// The sessions whose ephemerals in the tree are hidden, because their close is admitted but not yet
+    /// applied.
     ended: BTreeSet<i64>,
-    /// The same in order, each with the number of ephemerals that go without a change of their own.
+    /// The same sessions in zxid order, each with the number of ephemerals that its close deletes without a
+    /// change record.
     ends: VecDeque<(Zxid, i64, usize)>,
-    /// The sum of those numbers.
+    /// The total number of ephemerals that `closes` accounts for.
     going: usize,
     hash: FixedState,
     digest: i64,
     digesting: bool,
-    /// Changes since they were counted last.
+    /// The number of changes since the last call to `take_recorded`.
     recorded: usize,
-    /// The undo list of the last multi, kept for its capacity.
+    /// The emptied undo list of the last multi, kept to reuse its allocation.
     spare: Vec<Undo>,
-    /// What the changes add to the subtrees that have a limit.
+    /// How much the outstanding changes add to the subtrees that have a size limit.
     pub growth: PendingGrowth,
 }
 
 impl Change {
-    /// The owner field of its node; 0 for a deleted one.
+    /// Returns the znode's `ephemeral_owner`, or 0 if the znode is deleted.
     fn owner(&self) -> i64 {
         self.state.as_ref().map_or(0, |node| node.stat.ephemeral_owner)
     }
@@ -140,33 +156,35 @@ impl Change {
 /// What an entry held before a part of a multi changed it.
 #[derive(Debug)]
 enum Undo {
-    /// This change, or none.
+    /// The entry's index and its previous change, or `None` if the entry was newly allocated.
     Whole(u32, Option<Change>),
-    /// The zxid and the data fields of a change that was updated in place.
+    /// The entry's index, and the previous zxid and data fields of a change that `setData` updated in place.
     Data(u32, Zxid, NewData),
 }
 
-/// Where a multi began, to return to.
+/// The state at the start of a multi, and the undo list that leads back to it.
 #[derive(Debug)]
 pub struct Mark {
     digest: i64,
     undo: Vec<Undo>,
+    /// The number of change records at the start of the multi.
     order: usize,
 }
 
 impl OutstandingChanges {
-    /// Starts from a tree with no transaction in flight.
+    /// Creates an empty overlay for a tree that has no transactions in flight.
     pub fn new(tree: &Tree, digesting: bool) -> OutstandingChanges {
         let hash = FixedState::with_seed(tree.config().hash_seed);
         OutstandingChanges { hash, digest: tree.digest(), digesting, ..Default::default() }
     }
 
-    /// The digest after everything admitted, if digests are kept.
+    /// Returns the digest that the tree will have once all admitted transactions are applied, or `None` if
+    /// digests are disabled.
     pub fn digest(&self) -> Option<i64> {
         self.digesting.then_some(self.digest)
     }
 
-    /// Looks a path up.
+    /// Looks up the entry for a path.
     pub fn spot(&self, path: &str) -> ChangeSlot {
         let path = key(path);
         let hash = self.hash.hash_one(path);
@@ -175,7 +193,8 @@ impl OutstandingChanges {
         ChangeSlot { hash, number }
     }
 
-    /// The node after everything admitted: borrowed if it has a change.
+    /// Returns the znode's state after all admitted transactions. The result is borrowed if the path has an
+    /// outstanding change, and owned if it was read from the tree.
     pub fn get(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> Result<Cow<'_, NodeState>, Code> {
         if let Some(change) = self.change(spot) {
             return change.state.as_ref().map(Cow::Borrowed).ok_or(Code::NoNode);
@@ -192,7 +211,7 @@ impl OutstandingChanges {
         }))
     }
 
-    /// The node's digest after everything admitted, if it is there.
+    /// Returns the znode's digest after all admitted transactions, or `None` if the znode will not exist.
     pub fn digest_at(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> Option<u32> {
         match self.change(spot) {
             Some(change) => change.state.as_ref().map(|node| node.digest),
@@ -200,7 +219,7 @@ impl OutstandingChanges {
         }
     }
 
-    /// Whether the znode exists after everything admitted.
+    /// Returns whether the znode exists after all admitted transactions.
     pub fn exists(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> bool {
         match self.change(spot) {
             Some(change) => change.state.is_some(),
@@ -208,7 +227,7 @@ impl OutstandingChanges {
         }
     }
 
-    /// The znode in the tree, unless an outstanding close deletes it.
+    /// Returns the znode from the tree, unless an outstanding close of its session will delete it.
     fn in_tree<'t>(&self, tree: &'t Tree, path: &str) -> Option<NodeView<'t>> {
         let goes = |node: &NodeView<'_>| {
             !self.ended.is_empty()
@@ -221,15 +240,18 @@ impl OutstandingChanges {
         self.entries.get(spot.number? as usize)?.change.as_ref()
     }
 
-    /// Replaces a znode's share of the digest. A znode that does not exist has the digest 0.
+    /// Replaces a znode's contribution to the tree's digest, which is the sum over all znodes. A znode that
+    /// does not exist contributes 0.
     fn count_digest(&mut self, path: &str, old: u32, new: u32) {
         if self.digesting && !digest::excluded(path) {
             self.digest = self.digest.wrapping_sub(i64::from(old)).wrapping_add(i64::from(new));
         }
     }
 
-    /// Records that `zxid` turns the node, whose digest was `old` (0: it did not exist), into `new`
-    /// (`None`: deleted). `mark` collects what a failed multi has to undo.
+    /// Records that the transaction `zxid` changes the znode at `path`.
+    ///
+    /// `old` is the znode's previous digest, or 0 if it did not exist. `new` is its new state, or `None` if
+    /// it is deleted. For a part of a multi, `mark` collects what is needed to undo the change.
     pub fn put(
         &mut self,
         zxid: Zxid,
@@ -250,7 +272,7 @@ impl OutstandingChanges {
         self.recorded += 1;
     }
 
-    /// Replaces the change of an entry, and returns the previous one.
+    /// Replaces the change in an entry, keeps `owned` up to date, and returns the previous change.
     fn set_change(&mut self, number: u32, change: Option<Change>) -> Option<Change> {
         let entry = self.entries.get_mut(number as usize)?;
         let owner = change.as_ref().map_or(0, Change::owner);
@@ -267,8 +289,10 @@ impl OutstandingChanges {
         before
     }
 
-    /// Records a `setData`. `owned` is the znode if [`OutstandingChanges::get`] took it from the tree; otherwise the existing
-    /// change is updated in place.
+    /// Records a `setData`.
+    ///
+    /// `owned` is the znode's state if [`OutstandingChanges::get`] read it from the tree. If it is `None`,
+    /// the path already has a change, which is updated in place.
     pub fn put_data(
         &mut self,
         path: &str,
@@ -297,7 +321,7 @@ impl OutstandingChanges {
         self.recorded += 1;
     }
 
-    /// Allocates an entry for a path that has none.
+    /// Allocates an entry for a path that has none, and returns its index.
     fn allocate_entry(&mut self, hash: u64, path: &str) -> u32 {
         let number = self.free.pop().unwrap_or_else(|| {
             self.entries.push(Entry::default());
@@ -314,7 +338,6 @@ impl OutstandingChanges {
         number
     }
 
-    /// Frees an entry.
     fn free_entry(&mut self, number: u32) {
         self.set_change(number, None);
         let Some(entry) = self.entries.get(number as usize) else { return };
@@ -324,7 +347,8 @@ impl OutstandingChanges {
         }
     }
 
-    /// Keeps all records until [`OutstandingChanges::unpin`], also those of transactions that are applied meanwhile.
+    /// Prevents records from being removed until [`OutstandingChanges::unpin`] is called, even if their
+    /// transactions are applied in the meantime.
     pub fn pin(&mut self) {
         self.pinned = true;
     }
@@ -333,13 +357,14 @@ impl OutstandingChanges {
         self.pinned = false;
     }
 
-    /// Begins a multi; it ends with [`OutstandingChanges::keep`].
+    /// Begins a multi. The caller must pass the savepoint to [`OutstandingChanges::release_savepoint`] when
+    /// the multi ends.
     pub fn mark(&mut self) -> Mark {
         self.pin();
         Mark { digest: self.digest, undo: std::mem::take(&mut self.spare), order: self.order.len() }
     }
 
-    /// Ends a multi: what is not undone stays.
+    /// Ends a multi. Any changes that have not been undone remain.
     pub fn keep(&mut self, mut mark: Mark) {
         self.unpin();
         mark.undo.clear();
@@ -348,8 +373,11 @@ impl OutstandingChanges {
         }
     }
 
-    /// Undoes up to `most` changes since the mark; true when none is left.
+    /// Undoes up to `most` of the changes made since the savepoint, newest first. Returns true when none is
+    /// left.
     pub fn undo(&mut self, mark: &mut Mark, most: usize) -> bool {
+        // The counters, the records and the digest are restored by the first call. Repeating this in later
+        // calls has no effect.
         self.recorded = self.recorded.saturating_sub(self.order.len().saturating_sub(mark.order));
         if let Some(&(zxid, _)) = self.order.get(mark.order) {
             self.growth.undo(zxid);
@@ -374,31 +402,33 @@ impl OutstandingChanges {
         mark.undo.is_empty()
     }
 
-    /// Changes recorded since the last call.
+    /// Returns the number of changes recorded since the last call.
     pub fn take_recorded(&mut self) -> usize {
         std::mem::take(&mut self.recorded)
     }
 
-    /// The number of change records in memory.
+    /// Returns the number of change records in memory, including obsolete ones.
     pub fn records(&self) -> usize {
         self.order.len()
     }
 
-    /// How many of the records belong to applied transactions.
+    /// Returns the number of records whose transactions have been applied.
     #[inline]
     pub fn needless(&self) -> usize {
         self.needless
     }
 
-    /// The number of ephemerals that outstanding closes delete without a record.
+    /// Returns the number of ephemerals that outstanding closes will delete without a change record.
     pub fn unrecorded(&self) -> usize {
         self.going
     }
 
-    /// Marks the changes of an applied transaction for removal, and returns their number.
+    /// Marks the records of all transactions up to `zxid` as obsolete. Returns the number of changes that
+    /// those transactions had, including ephemerals that were deleted without a record.
     pub fn applied(&mut self, zxid: Zxid) -> usize {
         self.growth.applied(zxid);
         let going = self.going;
+        // The ephemerals of an applied close are gone from the tree, so they no longer need to be hidden.
         while let Some((at, session, znodes)) = self.ends.front().copied()
             && at <= zxid
         {
@@ -408,17 +438,18 @@ impl OutstandingChanges {
         }
         let changes = self.order.range(self.needless..).take_while(|(at, _)| *at <= zxid).count();
         self.needless += changes;
+        // This removes only one batch. `Task::Cleanup` removes the remainder in later turns.
         self.remove_needless();
         changes + going - self.going
     }
 
-    /// Whether [`OutstandingChanges::remove_needless`] would remove anything.
+    /// Returns whether [`OutstandingChanges::remove_obsolete`] would remove anything.
     #[inline]
     pub fn has_needless(&self) -> bool {
         self.needless > 0 && !self.pinned
     }
 
-    /// Removes a portion of the records of applied transactions.
+    /// Removes up to `CHANGES_AT_ONCE` obsolete records.
     #[inline]
     pub fn remove_needless(&mut self) {
         if !self.has_needless() {
@@ -428,30 +459,34 @@ impl OutstandingChanges {
             let Some((at, number)) = self.order.pop_front() else { break };
             self.needless -= 1;
             let entry = self.entries.get(number as usize);
+            // If a later transaction has changed the same path, the entry stays until that transaction's
+            // record is removed.
             if entry.and_then(|p| p.change.as_ref()).is_some_and(|change| change.zxid <= at) {
                 self.free_entry(number);
             }
         }
         if self.order.is_empty() && self.entries.len() > CHANGES_KEPT {
-            // Frees the memory of a burst.
+            // Release the memory that a burst of changes has left allocated.
             (self.entries, self.free) = (Vec::new(), Vec::new());
             (self.by_path, self.order) = (HashTable::new(), VecDeque::new());
         }
     }
 
-    /// The paths of the session's ephemerals that have a change record.
+    /// Returns the paths of the session's ephemerals that have an outstanding change.
     pub fn owned_by(&self, session: i64) -> impl Iterator<Item = &str> {
         let numbers = self.owned.range((session, 0)..=(session, u32::MAX));
         numbers.filter_map(|(_, number)| Some(self.entries.get(*number as usize)?.path.as_str()))
     }
 
-    /// Whether an outstanding close deletes the ephemerals that the session has in the tree.
+    /// Returns whether an outstanding close already accounts for the session's ephemerals in the tree.
     pub fn has_ended(&self, session: i64) -> bool {
         self.ended.contains(&session)
     }
 
-    /// Takes an ephemeral of a closing session out of the digest. Returns false, and does nothing, if the path has a
-    /// change record: the record then says what became of it.
+    /// Subtracts an ephemeral of a closing session from the digest, without creating a change record.
+    ///
+    /// Returns false and does nothing if the path already has a change, because that change supersedes the
+    /// znode in the tree.
     pub fn delete_unrecorded(&mut self, path: &str, digest: u32) -> bool {
         let is_unrecorded = self.change(self.spot(path)).is_none();
         if is_unrecorded {
@@ -460,7 +495,8 @@ impl OutstandingChanges {
         is_unrecorded
     }
 
-    /// Hides the session's ephemerals in the tree until `zxid` is applied. `unrecorded` is their number.
+    /// Hides the session's ephemerals in the tree until the transaction `zxid` is applied. `unrecorded` is
+    /// the number of those ephemerals.
     pub fn end_session(&mut self, zxid: Zxid, session: i64, unrecorded: usize) {
         if unrecorded > 0 {
             self.ended.insert(session);
@@ -471,7 +507,8 @@ impl OutstandingChanges {
     }
 }
 
-/// The root is "/" as a path and "" as a parent. Both must find the same entry.
+/// Normalizes a path for lookup. The root is written as `/` in a request but as the empty string when it is a
+/// parent, and both must find the same entry.
 fn key(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
@@ -496,8 +533,8 @@ mod tests {
         (node.stat.mzxid, node.stat.version, node.digest, node.data_len, changes.digest)
     }
 
-    /// Data that a failed multi changed in place are those of the transaction before it, which may
-    /// still be under way.
+    /// When a failed multi has updated a change in place, undoing it must restore the values of the previous
+    /// transaction, which may still be in flight.
     #[test]
     fn a_failed_multi_gives_data_back() {
         let tree = Tree::new(TreeConfig::default());
@@ -520,6 +557,6 @@ mod tests {
         changes.keep(mark);
         assert_eq!(look(&changes, &tree), before);
         assert_eq!(changes.applied(Zxid(1)), 1);
-        assert_eq!(look(&changes, &tree).0, untouched.0, "the tree itself speaks again");
+        assert_eq!(look(&changes, &tree).0, untouched.0, "the state is read from the tree again");
     }
 }

@@ -1,11 +1,13 @@
-//! The close of a session: one transaction that deletes all its ephemerals, however many there are.
+//! Admits the close of a session, which is a single transaction that deletes all of the session's ephemerals.
 //!
-//! A single transaction is what makes a close atomic: no client, and no later leader of either implementation, can find
-//! the session alive with only some of its ephemerals. It also keeps the close in its place among a learner's requests.
+//! Using one transaction, however many ephemerals there are, makes the close atomic: no client, and no later
+//! Oxkeeper or ZooKeeper leader, can find the session alive with only some of its ephemerals. It also keeps
+//! the close in order with the other requests that a learner has forwarded.
 //!
-//! Admission has to visit every ephemeral to compute the digest and the parents' child counts, which may take several
-//! steps. Commits are applied in between, yet the walk sees a stable set: no change record is removed while the close is
-//! open, and a node without a record is not touched by any outstanding transaction.
+//! Admission has to visit every ephemeral to compute the digest and the parents' child counts, which can take
+//! several steps. Committed transactions are applied between those steps, but the set of ephemerals to visit
+//! stays stable. No change record is removed until the close is admitted, and no outstanding transaction
+//! touches a znode that has no record.
 
 use super::{Admission, parent_of};
 use crate::limits::CLOSE_PATHS_BYTES;
@@ -15,17 +17,18 @@ use crate::types::{StatPersisted, mutant};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Each ephemeral is looked up, and its deletion is recorded.
+/// The units of work per ephemeral: one to look it up, and one to record its deletion.
 const UNITS_AN_EPHEMERAL: usize = 2;
 
-/// The progress of the admission of a close.
+/// The state of a close between two steps of its admission.
 #[derive(Default)]
 pub struct OpenClose {
-    /// The next of the session's ephemerals in the tree.
+    /// Where to resume iterating over the session's ephemerals in the tree.
     next: NodeId,
-    /// How many ephemerals are deleted without a change record of their own.
+    /// The number of ephemerals that are deleted without a change record of their own.
     unrecorded: usize,
-    /// The paths that the transaction lists. Those beyond [`CLOSE_PATHS_BYTES`] are deleted by their owner.
+    /// The paths that the transaction will list, up to about [`CLOSE_PATHS_BYTES`]. A server that applies the
+    /// transaction finds any others by their owning session.
     listed: BTreeSet<String>,
     listed_bytes: usize,
 }
@@ -41,19 +44,23 @@ impl OpenClose {
 
 /// The result of one step.
 pub struct CloseStep {
-    /// The transaction, after the last step.
+    /// The finished transaction, or `None` if more steps are needed.
     pub record: Option<Record>,
-    /// Units of work.
+    /// The units of work done in this step.
     pub cost: u64,
 }
 
 impl Admission<'_> {
-    /// Takes one step of the close of the session. Until it returns a record, nothing else may be admitted.
+    /// Runs one step of admitting the close of the session. Nothing else may be admitted until a step has
+    /// returned the transaction.
     pub fn close_session(&mut self, close: &mut OpenClose) -> CloseStep {
+        // Marking the session as closing makes all its later writes fail, so it cannot gain new ephemerals.
         self.sessions.set_closing(self.session);
         self.outstanding.pin();
         let most = self.config.portion("large-session-ends-at-once").div_ceil(UNITS_AN_EPHEMERAL);
         let mut visited = 0;
+        // An ephemeral either has an outstanding change or exists only in the tree. The two groups are
+        // handled one after the other.
         let is_complete = self.delete_changed_ephemerals(close, most, &mut visited)
             && self.delete_unchanged_ephemerals(close, most, &mut visited);
         if mutant::on("crowd-ends-at-once") {
@@ -69,18 +76,21 @@ impl Admission<'_> {
         let record = if paths.as_deref().is_none_or(|paths| self.room.fits_paths(paths)) {
             self.record(kind::CLOSE_SESSION, Txn::CloseSession { paths })
         } else {
-            // Every version reads the close of ZooKeeper 3.5, which has no body, and deletes the ephemerals by their
-            // owner. It must have no digest either: a reader would take that for the list.
+            // The list would make the transaction too large. Fall back to the format of ZooKeeper 3.5, which
+            // has no body: every version can read it, and finds the ephemerals by their owner. The digest
+            // must be omitted too, because a reader would mistake it for the list.
             let header = self.header(kind::CLOSE_SESSION);
             Record { header, txn: Txn::CloseSession { paths: None }, digest: None }
         };
         CloseStep { record: Some(record), cost }
     }
 
-    /// Deletes ephemerals that have an outstanding change. Returns true when none is left.
+    /// Records the deletion of the next ephemerals that have an outstanding change. Returns true when none is
+    /// left.
     fn delete_changed_ephemerals(&mut self, close: &mut OpenClose, most: usize, visited: &mut usize) -> bool {
         let mut paths = BTreeSet::new();
         let mut is_complete = true;
+        // Recording a deletion removes the path from `owned_by`, so each step can start from the beginning.
         for path in self.outstanding.owned_by(self.session.0) {
             if *visited >= most {
                 is_complete = false;
@@ -94,14 +104,15 @@ impl Admission<'_> {
         is_complete
     }
 
-    /// Accounts for the ephemerals that only the tree has. Returns true when none is left.
+    /// Accounts for the deletion of the next ephemerals that exist only in the tree. Returns true when none
+    /// is left.
     fn delete_unchanged_ephemerals(
         &mut self,
         close: &mut OpenClose,
         most: usize,
         visited: &mut usize,
     ) -> bool {
-        // An earlier close of the same session has accounted for them already.
+        // An earlier close of the same session has already accounted for them.
         if self.outstanding.has_ended(self.session.0) {
             return true;
         }
@@ -122,13 +133,16 @@ impl Admission<'_> {
                 close.list(path);
             }
         }
+        // The ephemerals get no change records, but their parents do, because later writes must see the new
+        // child counts.
         for (parent, deleted) in parents {
             self.record_deleted_children(&tree.view(parent).path(), deleted);
         }
         is_complete
     }
 
-    /// Records that these znodes are deleted. A parent is changed once for each run of its children.
+    /// Records the deletion of these znodes. Consecutive paths with the same parent cause only one change to
+    /// that parent.
     fn record_deletes(&mut self, paths: &BTreeSet<String>) {
         let tree = &self.store.tree;
         let mut paths = paths.iter().peekable();
@@ -148,6 +162,7 @@ impl Admission<'_> {
         }
     }
 
+    /// Records that `deleted` children of this parent are deleted.
     fn record_deleted_children(&mut self, parent_path: &str, deleted: i64) {
         let from = self.outstanding.spot(parent_path);
         let parent = self.outstanding.get(&self.store.tree, parent_path, from).map(Cow::into_owned);

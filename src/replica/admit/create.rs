@@ -1,10 +1,9 @@
-//! Creates: plain, sequential, ephemeral, container, TTL.
+//! Admits the creation of a znode: persistent, sequential, ephemeral, container or TTL.
 //!
-//! # Invariants
-//!
-//! * The op code decides the kind of node, the flags decide sequence and ephemerality
-//!   (a plain create with the container flag makes a plain node, as in ZooKeeper).
-//! * The digest is computed from the node that will be made.
+//! The op code determines whether the znode is a container or a TTL znode, and the flags determine whether it
+//! is sequential or ephemeral. As in ZooKeeper, a plain `create` with the container flag therefore creates an
+//! ordinary znode. The digest must be computed from the znode that is actually created, not from the flags
+//! alone.
 
 use super::changes::{ChangeSlot, Mark, NodeState};
 use super::{Admission, Refusal, parent_of, share, valid};
@@ -16,7 +15,7 @@ use crate::types::mode::{CONTAINER_OWNER, MAX_TTL};
 use crate::types::{Acl, CreateMode, Owner, StatPersisted, mutant};
 use bytes::Bytes;
 
-/// A create as requested.
+/// The arguments of a create request, apart from its ACL.
 pub(super) struct New<'r> {
     pub kind: CreateKind,
     pub path: &'r str,
@@ -32,6 +31,8 @@ impl Admission<'_> {
         frame: &Bytes,
         mark: Option<&mut Mark>,
     ) -> Result<SubTxn, Refusal> {
+        // The order of these checks must match ZooKeeper's, so that a request with several faults gets the
+        // same error.
         let mode = CreateMode::from_flags(new.flags).ok_or(Code::BadArguments)?;
         self.check_ttl(new.kind, mode)?;
         if mode.is_ephemeral() {
@@ -52,6 +53,8 @@ impl Admission<'_> {
         } else {
             self.txn_pool.path(new.path)
         };
+        // The path is validated with its sequence number, so the path in a sequential request may end in a
+        // slash.
         valid(&path)?;
         let at = self.outstanding.spot(&path);
         if self.outstanding.exists(&self.store.tree, &path, at) {
@@ -63,9 +66,10 @@ impl Admission<'_> {
         let len = new.data.map_or(0, <[u8]>::len) as i64;
         self.quota(&path, len, 1)?;
         self.may_grow()?;
-        // The data with its length, and either the TTL or the ephemeral flag.
+        // The encoded fields are the data, its 4-byte length, and either the TTL or the ephemeral flag.
         let kind_bytes = if matches!(new.kind, CreateKind::Ttl(_)) { 8 } else { 1 };
         self.room.reserve_operation(&path, 4 + len as usize + kind_bytes)?;
+        // All checks have passed. Nothing below can fail, so a refused create records no changes.
         let cversion = parent.sequence.wrapping_add(1);
         // Most znodes have their parent's ACL, and sharing it saves an allocation.
         let list = if *parent.acl == *acl { parent.acl.clone() } else { acl.as_slice().into() };
@@ -84,8 +88,10 @@ impl Admission<'_> {
         Ok(SubTxn { kind: new.kind.op().number(), txn })
     }
 
-    /// `validateCreateRequest`: TTL flags need extended types, and a TTL exactly where the flag
-    /// says so. A TTL operation without the flag is refused: it would make no TTL node.
+    /// Validates the TTL like ZooKeeper's `validateCreateRequest`.
+    ///
+    /// A TTL mode requires extended types, and the request must have a TTL if and only if the mode is a TTL
+    /// mode. A `createTTL` request with another mode is refused, because it would not create a TTL znode.
     fn check_ttl(&self, kind: CreateKind, mode: CreateMode) -> Result<(), Refusal> {
         if mode.is_ttl() && !self.config.tree.extended_types {
             return Err(Code::Unimplemented.into());
@@ -101,6 +107,8 @@ impl Admission<'_> {
         self.config.tree.owner(field)
     }
 
+    /// Returns the new znode's `ephemeral_owner`. As in ZooKeeper, this field also marks containers and holds
+    /// TTLs.
     fn new_owner(&self, kind: CreateKind, mode: CreateMode) -> i64 {
         match kind {
             CreateKind::Container => CONTAINER_OWNER,
@@ -110,7 +118,7 @@ impl Admission<'_> {
         }
     }
 
-    /// Records that `node` is created below `parent`.
+    /// Records the creation of `node`, and the resulting change to `parent`.
     fn note_create(
         &mut self,
         node: (&str, ChangeSlot, NodeState),
@@ -120,6 +128,8 @@ impl Admission<'_> {
     ) {
         let (parent_path, from, parent) = parent;
         let (mut stat, before) = (parent.stat, parent.digest);
+        // The tree never lowers `cversion`, so the parent's stat stays the same after an overflow. The
+        // predicted digest has to reflect that.
         if cversion > stat.cversion {
             stat.cversion = cversion;
             stat.pzxid = self.zxid.0;

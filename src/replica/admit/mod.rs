@@ -1,11 +1,19 @@
-//! Checks a write against the tree and all uncommitted writes, and makes its transaction (`PrepRequestProcessor`).
+//! Admission: checks a write and turns it into a transaction. This corresponds to ZooKeeper's
+//! `PrepRequestProcessor`.
+//!
+//! Many writes can be in flight at once, so a write cannot be checked against the tree alone. It is checked
+//! against the state that the tree will have once all earlier transactions are applied, which
+//! [`OutstandingChanges`] provides. The resulting transaction contains every value that admission determined,
+//! such as the new version or a sequential name, so that all members apply it identically.
 //!
 //! # Invariants
 //!
-//! * The checks run in ZooKeeper's order, because that decides which error a client sees.
-//! * A failed operation still takes a zxid and logs an error transaction. The exceptions are a single operation that cannot
-//!   be decoded, and a write that finds the disk full.
-//! * Admission changes only [`OutstandingChanges`] and the tracker's marks of closing sessions.
+//! * The checks run in the same order as in ZooKeeper, because the order determines which error a client
+//!   sees.
+//! * A failed operation still takes a zxid and is logged as an error transaction. There are two exceptions: a
+//!   request other than a multi that cannot be decoded, and a write that is refused because the disk is full.
+//! * Admission never changes the tree. It updates [`OutstandingChanges`], marks sessions as closing in the
+//!   tracker, and remembers the last proposed configuration.
 
 mod changes;
 mod close;
@@ -40,31 +48,33 @@ use bytes::Bytes;
 use changes::Mark;
 use std::cell::OnceCell;
 
-/// The state that one transaction is checked against, and the request that it is for.
+/// Everything that is needed to admit one request: the state to check it against, and the request's session,
+/// xid and zxid.
 pub(super) struct Admission<'a> {
     pub config: &'a ReplicaConfig,
     pub store: &'a Store,
     pub observer: &'a dyn Observe,
     pub sessions: &'a mut Tracker,
     pub outstanding: &'a mut OutstandingChanges,
-    /// Memory for the transaction.
+    /// Reusable allocations for the transaction.
     pub txn_pool: &'a mut TxnPool,
     pub session: SessionId,
-    /// The cached result of [`Admission::check_session`], so that all parts of a multi get the same one.
+    /// The cached result of [`Admission::check_session`], so that all parts of a multi get the same result.
     pub checked: OnceCell<Result<(), Refusal>>,
     pub identities: &'a [Id],
     pub checks: &'a AclChecks,
+    /// The number of bytes by which the transaction may still grow.
     pub room: Room,
-    /// Whether another server than the one that sent the request owns the session.
+    /// Whether the session is owned by a server other than the one that received the request.
     pub moved: bool,
     /// Whether this server is the leader of an ensemble.
     pub leads: bool,
     pub xid: i32,
     pub zxid: Zxid,
     pub wall_ms: i64,
-    /// Whether data may be added. False while the disk is full.
+    /// Whether the write may add data. False while the disk is full.
     pub growth: bool,
-    /// What reconfigurations are checked against; `None` on a standalone server.
+    /// The state that a reconfiguration is checked against. `None` on a standalone server.
     pub standing: Option<&'a mut Standing>,
 }
 
@@ -78,22 +88,25 @@ impl From<Code> for Refusal {
     }
 }
 
-/// The disk is full. This is answered without a transaction, which would itself need space.
+/// The error for a write while the disk is full. It is sent without logging an error transaction, which would
+/// itself need disk space.
 const NO_ROOM: Refusal = Refusal(Code::SystemError);
 
 /// The result of admission.
 pub(super) enum Admitted {
-    /// Log this; an error transaction carries its code in the body.
+    /// The transaction to log. If the request failed its checks, this is an error transaction that contains
+    /// the code.
     Txn(Record),
-    /// Reply this; no zxid was taken.
+    /// The request is answered with this error, and does not use a zxid.
     Refused(Code),
-    /// A multi needs more steps ([`Admission::resume`]); nothing else may be admitted before.
+    /// A multi needs more steps ([`Admission::resume`]). Nothing else may be admitted until it is finished.
     Open(Box<OpenMulti>),
 }
 
 impl Admission<'_> {
     /// Admits a client's write.
     pub fn admit(&mut self, op: OpCode, record: &Bytes) -> Admitted {
+        // The cached ACL results are those of the previous request, which may have come from another client.
         self.checks.forget_verdicts();
         if op == OpCode::Multi {
             return self.multi(record);
@@ -103,27 +116,32 @@ impl Admission<'_> {
             Ok(mut request) => match self.one(&mut request, record, None) {
                 Ok(SubTxn { kind, txn }) => Admitted::Txn(self.record(kind, txn)),
                 Err(NO_ROOM) => Admitted::Refused(NO_ROOM.0),
+                // As in ZooKeeper, a write that fails its checks is still logged, as an error transaction.
                 Err(Refusal(code)) => Admitted::Txn(self.failed(code)),
             },
         }
     }
 
-    /// Admits an operation of the server itself, or of session life.
+    /// Builds the record for a transaction that needs no checks, such as the creation of a session or a
+    /// delete by the server itself.
     pub fn admit_own(&mut self, kind: i32, txn: Txn) -> Record {
         self.record(kind, txn)
     }
 
+    /// Adds the header and the expected digest to a transaction. Its changes must already be recorded in
+    /// `outstanding`.
     fn record(&self, kind: i32, txn: Txn) -> Record {
         let digest = self.outstanding.digest().map(|digest| TxnDigest { version: DIGEST_VERSION, digest });
         Record { header: self.header(kind), txn, digest }
     }
 
-    /// An error transaction with this code.
+    /// Returns an error transaction with this code.
     pub fn failed(&self, code: Code) -> Record {
         Record { header: self.header(kind::ERROR), txn: Txn::Error { err: code.number() }, digest: None }
     }
 
-    /// Turns a refusal into an error transaction: a learner waits for one, whatever it has forwarded.
+    /// Turns a refusal into an error transaction. A learner waits for a transaction for every write that it
+    /// has forwarded, so such a write cannot be refused without one.
     pub fn logged_anyway(&self, admitted: Admitted) -> Admitted {
         match admitted {
             Admitted::Refused(code) => Admitted::Txn(self.failed(code)),
@@ -135,7 +153,8 @@ impl Admission<'_> {
         TxnHeader { client_id: self.session.0, cxid: self.xid, zxid: self.zxid, time: self.wall_ms, kind }
     }
 
-    /// Admits one operation, alone or as a part of the multi that `mark` belongs to. Takes the ACL out of `request`.
+    /// Admits one operation. `mark` is given if the operation is part of a multi. Any ACL is moved out of
+    /// `request`.
     fn one(
         &mut self,
         request: &mut Request<'_>,
@@ -163,8 +182,10 @@ impl Admission<'_> {
         }
     }
 
-    /// `SessionTracker.checkSession`. A leader takes a session that it does not know for expired,
-    /// unless it may be a local one of another server (`LeaderSessionTracker.checkSession`).
+    /// Checks that the session may still write, like ZooKeeper's `SessionTracker.checkSession`.
+    ///
+    /// A leader treats an unknown session as expired, unless it could be a local session of another server
+    /// (`LeaderSessionTracker.checkSession`).
     fn check_session(&self) -> Result<(), Refusal> {
         *self.checked.get_or_init(|| self.look_up_session())
     }
@@ -175,12 +196,15 @@ impl Admission<'_> {
             Some(_) if self.moved => Err(Code::SessionMoved.into()),
             Some(_) => Ok(()),
             None if !self.leads => Err(Code::UnknownSession.into()),
+            // The leader does not track the local sessions of other servers, so it relies on the server that
+            // forwarded the request.
             None if self.config.local_sessions && !self.is_from_here() => Ok(()),
             None => Err(Code::SessionExpired.into()),
         }
     }
 
-    /// The owner of an ephemeral must be a global session (`checkGlobalSession`).
+    /// Checks that the session may own an ephemeral. Only a global session may (`checkGlobalSession` in
+    /// ZooKeeper).
     fn check_owner(&self) -> Result<(), Refusal> {
         let unknown = self.leads && self.sessions.get(self.session).is_none();
         if unknown && !mutant::on("upgrade-untold") {
@@ -189,7 +213,7 @@ impl Admission<'_> {
         self.check_session()
     }
 
-    /// Whether this server made the session's id.
+    /// Returns whether this server created the session, according to the top byte of its id.
     fn is_from_here(&self) -> bool {
         self.session.0.to_be_bytes()[0] == self.config.server_id
     }
@@ -198,9 +222,10 @@ impl Admission<'_> {
         Caller { providers: &self.config.providers, identities: self.identities }
     }
 
-    /// The ACL that is stored for a client's list. The most common list is not copied.
+    /// Validates the ACL that a client sent and returns the list to store, with `auth` entries expanded.
     fn fix_up(&mut self, list: Vec<Acl>) -> Result<Vec<Acl>, Refusal> {
         let acl = match list.as_slice() {
+            // `world:anyone` is the most common ACL, and needs neither validation nor a copy.
             [only] if only.id.scheme == "world" && only.id.id == "anyone" => list,
             _ => {
                 let mut expansion = self.config.max_request;
@@ -211,7 +236,7 @@ impl Admission<'_> {
         Ok(acl)
     }
 
-    /// Fails unless the ACL gives the caller the permission that `op` needs.
+    /// Fails unless the ACL grants the caller the permission that `op` needs.
     fn require(&self, list: &AclList, op: OpCode) -> Result<(), Refusal> {
         if self.checks.any_of(list, rule(op).bits(), self.caller()) {
             Ok(())
@@ -220,6 +245,8 @@ impl Admission<'_> {
         }
     }
 
+    /// Checks a write that adds `bytes` of data and `count` znodes, first against the subtree limits and then
+    /// against ZooKeeper's quotas. Super users are exempt from the subtree limits.
     fn quota(&self, path: &str, bytes: i64, count: i64) -> Result<(), Refusal> {
         let growth = Growth { znodes: count, bytes };
         let pending = &self.outstanding.growth;
@@ -232,6 +259,7 @@ impl Admission<'_> {
         if !self.config.enforce_quota || mutant::on("quota-ignored") {
             return Ok(());
         }
+        // Exceeding a soft quota is only reported.
         for excess in &self.store.tree.quota_excess(path, bytes, count) {
             self.observer.note(&Event::QuotaExceeded(excess));
             if excess.hard {
@@ -241,7 +269,7 @@ impl Admission<'_> {
         Ok(())
     }
 
-    /// Counts a write that has passed all checks against the limits of its subtrees.
+    /// Adds a write that has passed all checks to the pending usage of the limited subtrees that contain it.
     fn record_growth(&mut self, path: &str, bytes: i64, znodes: i64) {
         let growth = Growth { znodes, bytes };
         self.config.subtree_limits.record(
@@ -253,13 +281,16 @@ impl Admission<'_> {
         );
     }
 
+    /// Fails if the disk is too full for a write that adds data.
     fn may_grow(&self) -> Result<(), Refusal> {
         if self.growth { Ok(()) } else { Err(NO_ROOM) }
     }
 }
 
-/// The last slash must exist and the path must not contain NUL; validity is checked later,
-/// after the parent's existence and ACL (`validatePathForCreate`). The root's parent is "".
+/// Returns the parent of `path`, which is the empty string for a top-level znode.
+///
+/// Like ZooKeeper's `validatePathForCreate`, this requires only that the path contains a slash and no NUL. A
+/// create validates the full path later, after it has checked the parent's existence and ACL.
 fn parent_of(path: &str) -> Result<&str, Refusal> {
     match path.rfind('/') {
         Some(at) if !path.contains('\0') => Ok(&path[..at]),
@@ -271,7 +302,8 @@ fn valid(path: &str) -> Result<(), Refusal> {
     path::validate(path).map_err(|_| Refusal(Code::BadArguments))
 }
 
-/// Checks the expected version, where -1 matches any, and returns the next one. It wraps as Java's `int` does.
+/// Checks the expected version, where -1 matches any version, and returns the next version. It wraps around
+/// like a Java `int`.
 fn next_version(current: i32, expected: i32) -> Result<i32, Refusal> {
     if expected != -1 && expected != current {
         return Err(Code::BadVersion.into());
@@ -279,7 +311,7 @@ fn next_version(current: i32, expected: i32) -> Result<i32, Refusal> {
     Ok(current.wrapping_add(1))
 }
 
-/// A client's data, sharing its frame.
+/// Returns a request's data as a slice of its frame, without copying it.
 fn share(frame: &Bytes, data: Option<&[u8]>) -> Option<Bytes> {
     data.map(|d| if d.is_empty() { Bytes::new() } else { frame.slice_ref(d) })
 }

@@ -1,11 +1,15 @@
-//! Admits a multi: all its parts under one zxid, or none. A long one takes several steps.
+//! Admits a multi, whose parts either all succeed under one zxid or all fail. A long multi is admitted in
+//! several steps.
 //!
 //! # Invariants
 //!
-//! * Every part sees the changes of the parts before it, and the same time and session state as the first one.
-//! * After the first refusal all changes of the multi are undone. The transaction then has only error parts: OK before the
-//!   refused part, the refusal's code for it, and RUNTIMEINCONSISTENCY after it.
-//! * A part that cannot be decoded, or that is not a write, fails the whole request, even if it comes after a refusal.
+//! * Every part sees the changes of the parts before it, and the same time and session state as the first
+//!   part.
+//! * If a part is refused, all changes of the multi are undone, and the transaction contains only error
+//!   parts. The parts before the refused one have the code `Ok`, the refused part has its own error, and the
+//!   parts after it have `RuntimeInconsistency`.
+//! * A part that cannot be decoded, or that is not allowed in a multi, fails the whole request with
+//!   `MarshallingError`, even if it comes after a refused part.
 
 use super::changes::Mark;
 use super::{Admission, Admitted, NO_ROOM, Refusal, Room};
@@ -17,7 +21,7 @@ use crate::types::mutant;
 use bytes::Bytes;
 use std::cell::OnceCell;
 
-/// Changes that a part records at most: its znode and the parent.
+/// The maximum number of changes that one part records: one for its znode and one for the parent.
 const CHANGES_A_PART: usize = 2;
 
 /// A multi between two steps of its admission.
@@ -29,25 +33,29 @@ pub struct OpenMulti {
     wall_ms: i64,
 }
 
+/// How far the admission of a multi has got.
 struct Progress {
     cursor: MultiCursor,
     mark: Mark,
     parts: Vec<SubTxn>,
-    /// The part that was refused, and why.
+    /// The index of the part that was refused, and its error.
     refused: Option<(usize, Code)>,
+    /// Whether a part could not be decoded or is not allowed in a multi.
     malformed: bool,
-    /// Parts that have become error parts.
+    /// The number of parts that have been replaced by error parts so far.
     errors: usize,
 }
 
 impl Admission<'_> {
+    /// Runs the first step of admitting a multi.
     pub(super) fn multi(&mut self, frame: &Bytes) -> Admitted {
         let (cursor, mark, parts) = (MultiCursor::default(), self.outstanding.mark(), self.txn_pool.list());
         self.multi_step(Progress { cursor, mark, parts, refused: None, malformed: false, errors: 0 }, frame)
     }
 
-    /// Takes the next step of a multi.
+    /// Runs the next step of admitting a multi.
     pub fn resume(&mut self, open: OpenMulti) -> Admitted {
+        // Each step has a new `Admission`, so restore the values that must carry over from the previous step.
         (self.checked, self.room, self.wall_ms) = (open.checked, open.room, open.wall_ms);
         self.multi_step(open.progress, &open.frame)
     }
@@ -59,6 +67,7 @@ impl Admission<'_> {
         if is_read && fails && mutant::on("multi-partial") {
             multi.parts.truncate(1);
         } else if !is_read || fails && !self.take_back(&mut multi, most) {
+            // Parts are left to read or to undo, so the multi stays open until the next step.
             let (checked, room, wall_ms) = (self.checked.clone(), self.room, self.wall_ms);
             let open = OpenMulti { progress: multi, frame: frame.clone(), checked, room, wall_ms };
             return Admitted::Open(Box::new(open));
@@ -66,13 +75,14 @@ impl Admission<'_> {
         self.outstanding.keep(multi.mark);
         match multi.refused {
             _ if multi.malformed => Admitted::Txn(self.failed(Code::MarshallingError)),
+            // As for a single write, no error transaction is logged when the disk is full.
             Some((_, code)) if code == NO_ROOM.0 => Admitted::Refused(code),
             _ => Admitted::Txn(self.record(kind::MULTI, Txn::Multi(multi.parts))),
         }
     }
 
-    /// Reads up to `most` parts, fewer if their permission checks are expensive, and admits those before a refusal.
-    /// Returns true when there are no more to read.
+    /// Decodes up to `most` parts, or fewer if their permission checks are expensive, and admits them until
+    /// one is refused. Returns true when there is nothing more to decode.
     fn admit_parts(&mut self, multi: &mut Progress, frame: &Bytes, most: usize) -> bool {
         for admitted in 0..most {
             let is_spent = admitted as u64 + self.checks.cost() >= most as u64;
@@ -82,6 +92,8 @@ impl Admission<'_> {
             match multi.cursor.next(frame) {
                 Ok(None) => return true,
                 Ok(Some(op)) if part_of(op.op) != PartOf::Multi => multi.malformed = true,
+                // The parts after a refusal are still decoded: each needs an error result, and any of them
+                // could be malformed.
                 Ok(Some(_)) if multi.refused.is_some() => {}
                 Ok(Some(mut op)) => match self.one(&mut op.request, frame, Some(&mut multi.mark)) {
                     Ok(part) => multi.parts.push(part),
@@ -93,7 +105,8 @@ impl Admission<'_> {
         multi.malformed || multi.cursor.is_at_end(frame)
     }
 
-    /// Undoes up to `most` parts, and turns as many into errors; true when that was all.
+    /// Undoes the changes of up to `most` parts, and replaces up to `most` parts with errors. Returns true
+    /// when the rollback is complete.
     fn take_back(&mut self, multi: &mut Progress, most: usize) -> bool {
         let undone = self.outstanding.undo(&mut multi.mark, most * CHANGES_A_PART);
         let (failed, code) = multi.refused.unwrap_or((0, Code::MarshallingError));
@@ -101,6 +114,7 @@ impl Admission<'_> {
         for i in std::mem::replace(&mut multi.errors, end)..end {
             match multi.parts.get_mut(i) {
                 Some(part) => *part = error_part(i, failed, code),
+                // The refused part and those after it were never added to the list.
                 None => multi.parts.push(error_part(i, failed, code)),
             }
         }
@@ -108,6 +122,7 @@ impl Admission<'_> {
     }
 }
 
+/// Returns the result for part `i` of a multi whose part `failed` was refused with `code`.
 fn error_part(i: usize, failed: usize, code: Code) -> SubTxn {
     let err = match i.cmp(&failed) {
         std::cmp::Ordering::Less => Code::Ok,

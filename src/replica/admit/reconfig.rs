@@ -1,11 +1,12 @@
-//! Reconfiguration: from the client's request to the next configuration
-//! (`PrepRequestProcessor`, `reconfig`).
+//! Admits a `reconfig` request and computes the next configuration, following ZooKeeper's
+//! `PrepRequestProcessor`.
 //!
 //! # Invariants
 //!
-//! * One reconfiguration at a time: the next is refused until this one is committed.
-//! * The version of a configuration is the zxid of the transaction that makes it.
-//! * A configuration whose quorum does not follow this leader in step is refused.
+//! * Only one reconfiguration is in progress at a time. Another one is refused until the first is committed.
+//! * The version of a configuration is the zxid of the transaction that creates it.
+//! * A configuration is refused unless this leader and the learners that are in sync with it form a quorum of
+//!   that configuration.
 
 use super::changes::NewData;
 use super::{Admission, Refusal};
@@ -23,34 +24,35 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// What a leader's reconfigurations are checked against.
+/// The leader's state that a reconfiguration is checked against.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Standing {
-    /// The leader.
+    /// The leader's own id.
     pub me: ServerId,
-    /// Version of the committed configuration.
+    /// The version of the committed configuration.
     pub active: i64,
-    /// The last proposed configuration; another version than `active` while one is under way.
+    /// The last proposed configuration. Its version differs from `active` while a reconfiguration is in
+    /// progress.
     pub last_seen: Arc<Quorum>,
-    /// Learners that follow in step.
+    /// The learners that are in sync with the leader.
     pub synced: BTreeSet<ServerId>,
-    /// `standaloneEnabled`: then an ensemble keeps at least two voters.
+    /// `standaloneEnabled`. If set, the ensemble must keep at least two voters.
     pub standalone_enabled: bool,
     /// `multiAddress.enabled`.
     pub multi_address: bool,
 }
 
-/// What a client asks for.
+/// The arguments of a `reconfig` request.
 pub(super) struct ReconfigRequest<'a> {
     pub joining: Option<&'a str>,
     pub leaving: Option<&'a str>,
     pub members: Option<&'a str>,
-    /// The version that the client saw; -1 is any.
+    /// The version that the client expects the current configuration to have, or -1 for any version.
     pub config_id: i64,
 }
 
 impl Admission<'_> {
-    /// Admits a reconfiguration. On a standalone server it is refused as ZooKeeper does.
+    /// Admits a reconfiguration. A standalone server refuses it, as in ZooKeeper.
     pub(super) fn reconfig(&mut self, request: &ReconfigRequest<'_>) -> Result<SubTxn, Refusal> {
         if !self.config.reconfig_enabled {
             return Err(Code::ReconfigDisabled.into());
@@ -64,11 +66,14 @@ impl Admission<'_> {
         self.may_grow()?;
         let data = Bytes::copy_from_slice(next.text().as_bytes());
         let (mtime, len) = (self.wall_ms, data.len() as i64);
+        // As in ZooKeeper, the transaction sets the data of the configuration znode, always with the version
+        // -1.
         let stat = StatPersisted { version: -1, mtime, mzxid: self.zxid.0, ..node.stat };
         let digest = digest::of(CONFIG_PATH, Some(&data), &stat);
         let owned = if let Cow::Owned(node) = node { Some(node) } else { None };
         let new = NewData { zxid: self.zxid, mtime, version: -1, digest, len };
         self.outstanding.put_data(CONFIG_PATH, spot, owned, new, None);
+        // From here on, further reconfigurations are refused until this one is committed.
         if let Some(standing) = self.standing.as_deref_mut() {
             standing.last_seen = next;
         }
@@ -77,7 +82,7 @@ impl Admission<'_> {
     }
 }
 
-/// The next configuration, or why there is none; in ZooKeeper's order of checks.
+/// Computes the next configuration. The checks run in the same order as in ZooKeeper.
 fn next(standing: &Standing, request: &ReconfigRequest<'_>, zxid: Zxid) -> Result<Ensemble, Code> {
     let last = standing.last_seen.version();
     if last != standing.active {
@@ -95,30 +100,35 @@ fn next(standing: &Standing, request: &ReconfigRequest<'_>, zxid: Zxid) -> Resul
     if next.voters() < least {
         return Err(Code::BadArguments);
     }
+    // Without a quorum of its own voters in sync, the new configuration could not commit anything.
     let quorum = Quorum::new(&next);
     let mut here = standing.synced.clone();
     here.insert(standing.me);
     if quorum.holds(&here) { Ok(next) } else { Err(Code::NewConfigNoQuorum) }
 }
 
-/// The configuration as the client writes it out; commas stand for line feeds.
+/// Parses the complete member list of a non-incremental request, in which commas separate the lines.
 fn whole(standing: &Standing, members: &str) -> Result<Ensemble, Code> {
     let text = members.replace(',', "\n");
     let nothing = text.trim().is_empty() && standing.standalone_enabled;
+    // ZooKeeper answers a malformed number with `MarshallingError`, and other faults with `BadArguments`.
     let next = Ensemble::parse(&text, standing.multi_address).map_err(|fault| match fault.number {
         true if !nothing => Code::MarshallingError,
         _ => Code::BadArguments,
     })?;
-    // Java throws here before it counts the voters.
+    // For a single voter with observers, ZooKeeper throws an exception while parsing, before it counts the
+    // voters. The client therefore gets `MarshallingError` rather than `BadArguments`.
     match standing.standalone_enabled && next.voters() == 1 && next.members.len() > 1 {
         true => Err(Code::MarshallingError),
         false => Ok(next),
     }
 }
 
-/// The last configuration without those who leave and with those who join.
+/// Applies an incremental request to the last configuration: first removes the leaving members, and then adds
+/// the joining ones.
 fn step_by_step(standing: &Standing, request: &ReconfigRequest<'_>) -> Result<Ensemble, Code> {
     let mut next = standing.last_seen.ensemble().clone();
+    // A configuration with groups can only be replaced as a whole.
     if next.is_hierarchical() {
         return Err(Code::BadArguments);
     }
@@ -139,6 +149,8 @@ fn step_by_step(standing: &Standing, request: &ReconfigRequest<'_>) -> Result<En
         if taken.by_another(id, &member) {
             return Err(Code::BadArguments);
         }
+        // An existing member may be listed with new addresses, which frees its old ones for later members in
+        // the list.
         if let Some(before) = next.members.get(&id) {
             taken.leave(id, before);
         }
@@ -151,18 +163,21 @@ fn step_by_step(standing: &Standing, request: &ReconfigRequest<'_>) -> Result<En
     Ok(next)
 }
 
-/// Trimmed words that are not empty.
+/// Splits `text` at `separator`, trims the pieces and skips the empty ones.
 fn words(text: Option<&str>, separator: char) -> impl Iterator<Item = &str> {
     text.unwrap_or_default().split(separator).map(str::trim).filter(|word| !word.is_empty())
 }
 
+/// Parses a server id, which must fit in a Java `long`.
 fn server_number(text: &str) -> Result<u64, Code> {
     let number = text.parse().ok().filter(|&id: &u64| i64::try_from(id).is_ok());
     number.ok_or(Code::MarshallingError)
 }
 
-/// Who listens where. Two members may not want the same port of the same host; names are compared as they are
-/// written, wildcard and loopback addresses may be shared.
+/// The host and port pairs that are in use, each with the id of its member.
+///
+/// Two members must not use the same port on the same host. Host names are compared as text, without
+/// resolving them. Wildcard and loopback addresses may be shared.
 #[derive(Default)]
 struct Taken(BTreeSet<((String, u16), u64)>);
 
@@ -177,12 +192,14 @@ impl Taken {
         }
     }
 
+    /// Returns whether a member other than `id` already uses one of this member's addresses.
     fn by_another(&self, id: u64, member: &Member) -> bool {
         let at = |place: (String, u16)| self.0.range((place.clone(), 0)..=(place, u64::MAX));
         places(member).into_iter().any(|place| at(place).any(|(_, other)| *other != id))
     }
 }
 
+/// Returns the member's quorum, election and client addresses, except for those that members may share.
 fn places(member: &Member) -> BTreeSet<(String, u16)> {
     let quorum = member.addresses.iter().flat_map(|a| [(&a.host, a.quorum_port), (&a.host, a.election_port)]);
     let client = member.client.iter().map(|c| (&c.host, c.port));

@@ -1,11 +1,11 @@
-//! Reuses the allocations of finished transactions, so that a steady stream of writes needs few new ones.
+//! Reuses the allocations of finished transactions, so that a steady stream of writes rarely allocates.
 //!
-//! The number and the sizes of the kept lists and paths are bounded.
+//! Both the number and the capacity of the pooled lists and strings are limited.
 
 use crate::limits::{PARTS_KEPT, PATH_KEPT, PATHS_KEPT};
 use crate::txn::{CreateTxn, SubTxn, Txn};
 
-/// Empty lists and used paths.
+/// A pool of lists for the parts of a multi, and of strings for paths.
 #[derive(Default)]
 pub struct TxnPool {
     lists: Vec<Vec<SubTxn>>,
@@ -13,12 +13,12 @@ pub struct TxnPool {
 }
 
 impl TxnPool {
-    /// An empty list for the parts of a multi.
+    /// Returns an empty list for the parts of a multi.
     pub fn list(&mut self) -> Vec<SubTxn> {
         self.lists.pop().unwrap_or_default()
     }
 
-    /// Copies `path` into a kept string, if there is one.
+    /// Returns a copy of `path`, reusing a pooled string if there is one.
     pub fn path(&mut self, path: &str) -> String {
         let Some(mut old) = self.paths.pop() else { return path.to_owned() };
         old.clear();
@@ -26,7 +26,7 @@ impl TxnPool {
         old
     }
 
-    /// Keeps the allocations of a finished transaction.
+    /// Returns the allocations of a finished transaction to the pool.
     pub fn take_back(&mut self, txn: Txn) {
         match txn {
             Txn::Multi(mut parts) => {

@@ -1,7 +1,6 @@
-//! Admits `delete`, `setData`, `setACL` and `check`, and the server's own deletes.
+//! Admits `delete`, `setData`, `setACL` and `check`, as well as the deletes that the server makes itself.
 //!
-//! A delete checks the permission on the parent before it looks for the znode, so a client that may not delete there does
-//! not learn what exists.
+//! Each function runs all its checks before it records a change, so a refused operation has no effect.
 
 use super::changes::{ChangeSlot, Mark, NewData, NodeState};
 use super::{Admission, Refusal, next_version, parent_of, share, valid};
@@ -19,6 +18,8 @@ impl Admission<'_> {
         let parent_path = deletable_parent(path)?;
         let (from, at) = (self.outstanding.spot(parent_path), self.outstanding.spot(path));
         let parent = self.outstanding.get(&self.store.tree, parent_path, from)?;
+        // The permission on the parent is checked before the znode is looked up, so that a client without
+        // that permission does not learn whether the znode exists.
         if mark.is_none() || !mutant::on("part-unchecked") {
             self.require(&parent.acl, OpCode::Delete)?;
         }
@@ -27,6 +28,8 @@ impl Admission<'_> {
         if node.children > 0 {
             return Err(Code::NotEmpty.into());
         }
+        // There is no check for disk space, because clients must be able to delete znodes while the disk is
+        // full.
         self.room.reserve_operation(path, 0)?;
         let freed = node.data_len;
         let (parent, digest) = (parent.into_owned(), node.digest);
@@ -35,7 +38,10 @@ impl Admission<'_> {
         Ok(SubTxn { kind: kind::DELETE, txn: Txn::Delete { path: self.txn_pool.path(path) } })
     }
 
-    /// The server deletes an empty container or an expired TTL node; `None` when it is neither any more.
+    /// Admits the server's own delete of an empty container or an expired TTL znode.
+    ///
+    /// Returns `None` if the znode no longer qualifies, because it was deleted, replaced or given a child
+    /// after it was selected.
     pub fn delete_container(&mut self, path: &str) -> Option<SubTxn> {
         let parent_path = deletable_parent(path).ok()?;
         let (from, at) = (self.outstanding.spot(parent_path), self.outstanding.spot(path));
@@ -50,7 +56,7 @@ impl Admission<'_> {
         Some(SubTxn { kind: kind::DELETE_CONTAINER, txn: Txn::Delete { path: self.txn_pool.path(path) } })
     }
 
-    /// Records that `node`, given with its digest, is deleted from `parent`.
+    /// Records the deletion of `node`, which is given with its digest, and the resulting change to `parent`.
     fn note_delete(
         &mut self,
         node: (&str, ChangeSlot, u32),
@@ -83,6 +89,7 @@ impl Admission<'_> {
         }
         let len = data.map_or(0, <[u8]>::len) as i64;
         let added = len - node.data_len;
+        // As in ZooKeeper, the quota is checked before the version.
         self.quota(path, added, 0)?;
         let version = next_version(node.stat.version, version)?;
         self.may_grow()?;
@@ -120,6 +127,7 @@ impl Admission<'_> {
         Ok(SubTxn { kind: kind::SET_ACL, txn: Txn::SetAcl { path: path.to_owned(), acl, version } })
     }
 
+    /// Admits a `check`, which is valid only as a part of a multi. It records no change.
     pub(super) fn check(&mut self, path: &str, version: i32) -> Result<SubTxn, Refusal> {
         self.check_session()?;
         valid(path)?;
@@ -131,7 +139,8 @@ impl Admission<'_> {
     }
 }
 
-/// The parent of a path. Fails for the root and the server's own znodes, which cannot be deleted.
+/// Returns the parent of a znode that is to be deleted. Fails for the root and for the server's own znodes,
+/// which cannot be deleted.
 fn deletable_parent(path: &str) -> Result<&str, Refusal> {
     let parent = parent_of(path)?;
     match path {

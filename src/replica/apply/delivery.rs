@@ -1,12 +1,16 @@
-//! Turns the changes of a transaction into notifications.
+//! Turns the changes of a transaction into watch notifications.
+//!
+//! A transaction can trigger any number of watches, so one step queues only a limited number of notifications
+//! and leaves the remainder for later steps.
 //!
 //! # Invariants
 //!
-//! * A connection is notified only if its identities may read the znode, by the ACL that the change carries. A one-shot
-//!   watch is used up either way.
-//! * A connection gets one event per change, even if a deleted znode had both a data and a child watch of it.
-//! * One step queues a bounded number of notifications. While some are left, the node answers no request and applies
-//!   nothing. So no client sees the change, or its zxid, before its event, and no watch is added in between.
+//! * A connection is notified only if its identities may read the znode, according to the ACL stored with the
+//!   change. A one-shot watch is removed whether or not the notification is sent.
+//! * A connection gets one event per change, even if it had both a data watch and a child watch on a deleted
+//!   znode.
+//! * While notifications are left, the node answers no request and applies no transaction. No client can
+//!   therefore see the change, or its zxid, before it gets the event, and no watch can be added in between.
 
 use crate::auth::rules::event_bits;
 use crate::limits::CHANGES_AT_ONCE;
@@ -21,38 +25,46 @@ use crate::types::{ConnId, mutant};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Notifications that cost a unit of work. The first one for a connection counts twice. Its wake-up does not count: the
-/// core loop has a budget for those, and a step that ended with them would wake the same connections for each transaction.
+/// The number of notifications that count as one unit of work. The first notification for each connection
+/// counts twice.
+///
+/// Waking the connection is not charged here. The core loop has a separate budget for wake-ups, and if they
+/// ended the step, the same connections would be woken again for every transaction.
 const EVENTS_A_UNIT: usize = 16;
 
-/// Ancestors and watches that the lookup of a change goes through for the cost of one notification.
+/// The number of ancestors and watches that a watch lookup can visit for the cost of one notification.
 const VISITS_AN_EVENT: usize = 16;
 
-/// Notifications that a connection collects over several steps before it is woken: they share a write to its socket.
+/// When delivery takes several steps, connections are woken only after they have this many notifications on
+/// average, so that the notifications share one write to the socket.
 const EVENTS_A_WRITE: usize = 64;
 
-/// The notifications of the last applied transaction.
+/// The progress of notifying the watchers of the last applied transaction.
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
-    /// Changes of the parts of a long multi that are applied so far.
+    /// The changes that a long transaction has made so far. They are delivered when it is complete.
     collected: Vec<Change<'static>>,
-    /// Changes that are left for later steps.
+    /// The changes that are left for later steps. The first one may be partly delivered.
     rest: std::vec::IntoIter<Change<'static>>,
-    /// The watchers of the current change.
+    /// The connections that watch the change which is being delivered.
     hits: Vec<ConnId>,
-    /// How many of them have been handled.
+    /// The number of `watchers` that have been handled.
     served: usize,
-    /// How many of those were notified, and how many may not read the znode.
+    /// The number of handled watchers that were notified.
     told: usize,
+    /// The number of handled watchers that were skipped because they may not read the znode.
     withheld: usize,
+    /// The encoded notification, which is the same for all watchers of a change.
     frame: Vec<u8>,
-    /// Connections that have not been woken yet, and about how many notifications they have in total.
+    /// The connections that have new notifications and have not been woken yet.
     to_wake: Vec<Arc<Conn>>,
+    /// An estimate of the number of notifications queued since connections were last woken.
     unsent: usize,
 }
 
 impl Delivery {
-    /// Queues the first notifications, and returns the units of work. The store must be held for writing.
+    /// Queues the first batch of notifications for a transaction, and returns the units of work done. The
+    /// caller must hold the store's write lock.
     #[inline]
     pub fn begin(&mut self, shared: &Shared, changes: &[Change<'_>], wakeups: &mut Wakeups) -> u64 {
         if changes.is_empty() || mutant::on("event-lost") {
@@ -60,6 +72,8 @@ impl Delivery {
         }
         let (finished, work) = self.step(shared, changes);
         if finished == changes.len() {
+            // Everything fit into this step. The caller holds the write lock throughout, so `delivering` does
+            // not have to be set.
             wakeups.append_marked(&mut self.to_wake);
         } else {
             self.collect(&changes[finished..]);
@@ -69,12 +83,14 @@ impl Delivery {
         work
     }
 
-    /// Keeps the changes of a long transaction, which no client may learn of before it is complete.
+    /// Saves changes for later delivery. A long transaction uses this because no client may learn of its
+    /// changes until it is complete.
     pub fn collect(&mut self, changes: &[Change<'_>]) {
         self.collected.extend(changes.iter().map(Change::to_static));
     }
 
-    /// Has the next steps deliver the collected changes. The store must be held for writing.
+    /// Schedules the collected changes for delivery in the next steps, and stops connection threads from
+    /// answering reads until then. The caller must hold the store's write lock.
     pub fn begin_collected(&mut self, shared: &Shared) {
         if !self.collected.is_empty() && !mutant::on("event-lost") {
             self.rest = std::mem::take(&mut self.collected).into_iter();
@@ -82,7 +98,8 @@ impl Delivery {
         }
     }
 
-    /// Queues the next notifications, and returns the units of work. The store must be held for writing.
+    /// Queues the next batch of notifications, and returns the units of work done. The caller must hold the
+    /// store's write lock.
     pub fn resume(&mut self, shared: &Shared, wakeups: &mut Wakeups) -> u64 {
         let mut rest = std::mem::take(&mut self.rest);
         let (finished, work) = self.step(shared, rest.as_slice());
@@ -100,7 +117,8 @@ impl Delivery {
         work
     }
 
-    /// Lets reads be answered again, after every watcher has been notified or disconnected.
+    /// Ends the delivery and allows connection threads to answer reads again. Every watcher must have been
+    /// notified or disconnected.
     pub fn end(&mut self, shared: &Shared, wakeups: &mut Wakeups) {
         wakeups.append_marked(&mut self.to_wake);
         *self = Delivery::default();
@@ -113,21 +131,26 @@ impl Delivery {
         self.rest.len() > 0
     }
 
-    /// Queues a batch of notifications. Returns the number of changes that are finished, and the units of work.
+    /// Queues one batch of notifications. Returns the number of changes that are completely delivered, and
+    /// the units of work done.
     fn step(&mut self, shared: &Shared, changes: &[Change<'_>]) -> (usize, u64) {
         let limit = if mutant::on("events-at-once") { usize::MAX } else { shared.config.events_at_once };
         let woken = self.to_wake.len();
         let mut finished = 0;
-        // Both are measured in notifications, and each may reach the limit.
+        // Both costs are measured in notifications, and the limit applies to each separately.
         let mut queued = 0;
         let mut lookups = 0;
         for change in changes.iter().take(CHANGES_AT_ONCE) {
+            // If watchers are left from the previous step, they belong to this change. Its watches must not
+            // be triggered a second time.
             if self.served == self.hits.len() {
                 if lookups >= limit {
                     break;
                 }
                 self.hits.clear();
                 (self.served, self.told, self.withheld) = (0, 0, 0);
+                // The watchers are only collected here. The watches come after the connections and their
+                // queues in the lock order, so this lock must be released before anything is queued.
                 let visits = shared
                     .watches
                     .lock()
@@ -145,12 +168,13 @@ impl Delivery {
         (finished, ((self.to_wake.len() - woken + queued + lookups) / EVENTS_A_UNIT) as u64)
     }
 
-    /// Notifies the next watchers of a change until the cost reaches `room`, and returns the cost. A notification costs
-    /// 1, plus the cost of its permission check.
+    /// Notifies further watchers of a change until the cost reaches `room`, and returns the cost. Each
+    /// notification costs 1, plus the cost of its permission check.
     fn tell(&mut self, shared: &Shared, change: &Change<'_>, room: usize) -> usize {
         self.frame.clear();
         event_frame(&mut self.frame, change.zxid, change.kind, &change.path);
         let conns = shared.conns.lock();
+        // If the ACL allows everyone to read the znode, no watcher needs a check of its own.
         let open = world_allows(&change.acl, event_bits(change.kind));
         let mut cost = 0;
         while cost < room
@@ -158,6 +182,7 @@ impl Delivery {
         {
             self.served += 1;
             cost += 1;
+            // The watches of closed connections are removed lazily, so the connection may no longer exist.
             let Some(conn) = conns.get(id) else { continue };
             if !open && !conn.may_be_notified(shared, change, &mut cost) && !mutant::on("event-unfiltered") {
                 self.withheld += 1;

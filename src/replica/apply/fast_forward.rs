@@ -1,9 +1,13 @@
-//! The end of a role: clients are disconnected or held, and the pipeline is reconciled with the local log.
+//! What the applier does when a role ends: it disconnects or holds the clients, and reconciles the pipeline
+//! with the local log.
 //!
-//! A member votes with the last zxid in its log, and a leader synchronizes it from that zxid. The tree must therefore
-//! contain every logged transaction, including those that were not committed when the role ended. No client sees them:
-//! the member serves again only after a new leader has either committed or truncated them. If connections are held,
-//! those transactions stay in the pipeline until a new leader has done so.
+//! A member votes with the last zxid in its log, and the next leader synchronizes it from that zxid. The tree
+//! must therefore contain every logged transaction, including those that were not committed when the role
+//! ended. No client sees these transactions, because the member does not serve again until a new leader has
+//! either committed or truncated them.
+//!
+//! A member that holds its connections through the election does not apply these transactions. They stay in
+//! the pipeline until the new leader has committed or truncated them.
 
 use super::Applier;
 use super::in_progress::{Committed, InProgress, LongTxn, is_long};
@@ -22,9 +26,11 @@ use crate::txn::{Record, Txn};
 use crate::types::{SessionId, Zxid, mutant};
 
 impl Applier {
-    /// Closes every connection and gives up all requests in flight, each of which is taken off the counts once.
-    /// Their transactions stay in the pipeline.
+    /// Closes every connection and abandons all requests in flight. Their transactions stay in the pipeline,
+    /// because they may still be committed.
     pub fn stop_serving(&mut self, cx: &mut Context<'_>, why: &'static str) {
+        // A request in flight is in the pipeline, in a session's queue on a learner, or in the operation in
+        // progress. It is in only one of these places, so it is subtracted from the counts exactly once.
         let mut waiting = self.pipeline.disown();
         if let Some(learner) = cx.role.learner_mut() {
             waiting.extend(learner.stop());
@@ -34,15 +40,18 @@ impl Applier {
         }
         self.disown_in_progress(cx);
         session::disconnect_all(cx, why);
+        // With all watchers disconnected, the remaining notifications can be dropped.
         self.delivery.end(cx.shared, cx.wakeups);
     }
 
-    /// Moves the requests in flight to the queues of their sessions, when a hold begins.
+    /// Moves the requests in flight to the queues of their sessions when the member begins to hold its
+    /// connections.
     pub fn move_requests_to(&mut self, learner: &mut LearnerState) {
         self.pipeline.move_requests_to(learner);
     }
 
-    /// During a hold: discards the transactions after `last`. Their requests wait for a proposal again.
+    /// Discards the transactions after `last` while the member holds its connections. Their requests go back
+    /// to waiting for a proposal.
     pub fn discard_after(&mut self, shared: &Shared, last: Zxid, learner: &mut LearnerState) {
         while let Some(pending) = self.pipeline.pop_after(last) {
             if matches!(pending.source, Source::Queued) && !mutant::on("truncated-write-stays-matched") {
@@ -53,9 +62,10 @@ impl Applier {
         self.committed = self.last;
     }
 
-    /// Takes one step of applying the transactions up to `last`, without notifications or replies. Returns true when
-    /// none is left; the transactions after `last` are then discarded.
+    /// Runs one step of applying the transactions up to `last`, the end of the local log, without
+    /// notifications or replies. Returns true when all of them are applied.
     pub fn fast_forward(&mut self, shared: &Shared, meter: &mut WorkMeter, last: &Durable<Zxid>) -> bool {
+        // A partly applied transaction has to be finished before the next one can begin.
         if self.fast_forward_long_txn(shared, meter) {
             return false;
         }
@@ -75,20 +85,23 @@ impl Applier {
         if self.pipeline.is_ready(*last.get()) {
             return false;
         }
+        // Any transactions that are still in the pipeline never reached the local log, so they are discarded.
         self.restart(store.tree.last_zxid());
         true
     }
 
-    /// Completes a long transaction that has begun, and discards the transactions that have not.
+    /// Finishes a partly applied transaction, if there is one, and discards all transactions that have not
+    /// been started.
     pub fn discard_unapplied(&mut self, shared: &Shared, meter: &mut WorkMeter) {
         while self.fast_forward_long_txn(shared, meter) {}
         self.pipeline = Pipeline::default();
     }
 
-    /// Takes a step of the long transaction that has begun. Returns false if there is none.
+    /// Runs one step of a partly applied transaction. Returns false if there is none.
     fn fast_forward_long_txn(&mut self, shared: &Shared, meter: &mut WorkMeter) -> bool {
         let Some(InProgress::Txn(mut long)) = self.take_in_progress() else { return false };
         let most = shared.config.parts_at_once;
+        // A learner first decodes all parts of a long multi, one batch per step.
         if !long.txn.pending.read_parts(most) {
             let record = &long.txn.pending.record;
             let mut store = shared.store_mut();
@@ -106,6 +119,7 @@ impl Applier {
                     meter.charge(portion.cost as u64);
                 }
                 _ => {
+                    // All changes are in the tree. Applying the record now only completes the transaction.
                     self.apply_silently(shared, &mut store, record);
                     return true;
                 }
@@ -118,7 +132,8 @@ impl Applier {
     fn apply_silently(&mut self, shared: &Shared, store: &mut Store, record: &Record) {
         store.tree.apply(&record.header, &record.txn, &mut Changes::unheard());
         store.note_session(record);
-        // A difference is remembered, and the member acts on it. There is no client to stop serving.
+        // A mismatch is recorded in `digests`, where the member finds it later. The result can be ignored
+        // because no clients are being served.
         let _ = self.digests.verify(shared, &RoleState::Looking, store, record);
     }
 }

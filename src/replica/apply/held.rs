@@ -1,7 +1,12 @@
-//! On a learner: answers the requests that wait in the queue of their session ([`LearnerState`]).
+//! Answers the requests that wait in their session's queue on a learner ([`LearnerState`]).
 //!
-//! A read that follows a forwarded write or `sync` of its session waits for it. It must then be answered before the
-//! session's next write is applied, or it would see a change that its client made later.
+//! A learner answers reads itself, but forwards writes and syncs to the leader. To keep each session's
+//! requests in order, a read that follows a forwarded request is *held* until that request is complete. The
+//! read must then be answered before the session's next write is applied, or it would see a change that its
+//! client made after sending it.
+//!
+//! If more reads are ready than fit in a step, their session is *postponed*, and [`Task::HeldReads`]
+//! continues with it in a later step.
 //!
 //! [`LearnerState`]: crate::replica::role::LearnerState
 
@@ -14,22 +19,26 @@ use crate::replica::store::Store;
 use crate::replica::work::{Budget, Task};
 use crate::types::{SessionId, mutant};
 
-/// The result of looking for the request to which a committed transaction belongs.
+/// The result of looking for the request that a committed transaction belongs to.
 pub(super) enum Claim {
-    /// The transaction can be applied. If its request was found, these are the figures of the session's queue.
+    /// The transaction can be applied. Contains the statistics of the session's queue if the request was
+    /// found there.
     Done(Option<SessionQueue>),
-    /// An earlier read of the session holds the tree, so the transaction has to wait.
+    /// An earlier read of the same session needs more steps, so the transaction has to wait.
     Blocked,
 }
 
 impl Applier {
-    /// Answers a request that is not forwarded, after the earlier requests of its session.
+    /// Answers a request that is not forwarded to the leader, or queues it if it cannot be answered yet.
     pub fn answer_in_session(&mut self, cx: &mut Context<'_>, session: SessionId, entry: Waiting) {
         let Some(learner) = cx.role.learner_mut() else { return };
         let sets_watches = matches!(&entry, Waiting::Read(request) if request.watches.is_some());
         if learner.is_waiting(session) {
+            // An earlier request of this session is in flight. This one is answered after it.
             learner.push(session, entry);
         } else if self.is_occupied() || sets_watches {
+            // The tree is in use, or this is a `setWatches` that may need several steps. No commit will
+            // trigger the reply, so it has to be scheduled.
             learner.push(session, entry);
             learner.postpone(session);
         } else {
@@ -38,9 +47,10 @@ impl Applier {
         }
     }
 
-    /// Answers the syncs that the leader has answered and for which the tree has come far enough.
+    /// Replies to the syncs that the leader has answered, once the tree has caught up with them.
     pub fn answer_syncs(&mut self, cx: &mut Context<'_>) {
         let budget = cx.meter.budget(Task::HeldReads);
+        // A sync is complete when the pipeline has no transaction left at or before its zxid.
         while let Some(learner) = cx.role.learner_mut()
             && let Some(zxid) = learner.next_sync()
             && !self.pipeline.is_ready(zxid)
@@ -52,8 +62,8 @@ impl Applier {
         }
     }
 
-    /// Takes the request of a transaction out of its session's queue and makes it the transaction's source. The entries
-    /// before it are answered first.
+    /// Takes a transaction's request out of its session's queue and makes it the transaction's source. Any
+    /// requests before it in the queue are answered first, because they must not see this transaction.
     pub(super) fn claim(&mut self, cx: &mut Context<'_>, store: &Store, pending: &mut Pending) -> Claim {
         let session = SessionId(pending.record.header.client_id);
         while let Some(learner) = cx.role.learner_mut()
@@ -66,18 +76,20 @@ impl Applier {
                 pending.restore_create2_parts();
                 return Claim::Done(Some(figures));
             }
-            // This can be a sync whose answer has not arrived. The leader had it before the write, so the write's
-            // commit answers it too.
+            // This entry can be a sync that the leader has not answered yet. The leader received the sync
+            // before the write, so the commit of the write completes the sync too.
             self.answer_waiting(cx, store, entry);
             if self.is_occupied() {
                 return Claim::Blocked;
             }
         }
+        // The request is no longer queued, so the transaction is applied without a reply.
         pending.source = Source::Elsewhere;
         Claim::Done(None)
     }
 
-    /// Answers the session's requests that are ready. What does not fit the budget is left for [`Task::HeldReads`].
+    /// Answers the requests at the front of a session's queue that are ready. If the budget runs out, the
+    /// remainder is left for [`Task::HeldReads`].
     pub(super) fn answer_ready(
         &mut self,
         cx: &mut Context<'_>,
@@ -93,6 +105,7 @@ impl Applier {
             if is_over {
                 return learner.postpone(session);
             }
+            // A `setWatches` stays at the front of the queue until all its paths are registered.
             if let Some(work) =
                 learner.first_read(session).and_then(|read| read.set_watches(cx.shared, store))
             {
@@ -104,7 +117,7 @@ impl Applier {
         }
     }
 
-    /// Answers the requests that earlier steps left.
+    /// Answers the requests of the sessions that earlier steps postponed.
     #[inline]
     pub(super) fn answer_held_reads(&mut self, cx: &mut Context<'_>, budget: Budget) {
         while !self.is_step_over(cx, budget)
@@ -115,7 +128,8 @@ impl Applier {
         }
     }
 
-    /// The session of the next transaction, if it has postponed reads that must not see that transaction.
+    /// Returns the session of the next transaction, if that session has postponed reads that must be answered
+    /// before the transaction is applied.
     pub(super) fn reads_before_next(&self, role: &RoleState) -> Option<SessionId> {
         let learner = role.learner().filter(|learner| learner.has_postponed())?;
         self.pipeline.next_queued().filter(|session| learner.is_ready(*session))

@@ -1,4 +1,4 @@
-//! The stages of a transaction or a read between leaving the pipeline and its reply.
+//! The states of a transaction or a read after it has left the pipeline and before it is answered.
 
 use crate::auth::AclChecks;
 use crate::proto::{MultiCursor, OpCode};
@@ -11,44 +11,46 @@ use crate::tree;
 use crate::txn::{self, Txn};
 use crate::types::SessionId;
 
-/// A transaction that has left the pipeline.
+/// A committed transaction that has been taken out of the pipeline.
 pub(super) struct Committed {
     pub pending: Pending,
-    /// On a learner: the session whose queue may have reads that waited for this transaction.
+    /// On a learner: the session whose queue may contain reads that are waiting for this transaction.
     pub queued: Option<SessionId>,
-    /// The figures of that queue, for the metrics.
+    /// The statistics of that queue, for the metrics.
     pub queue: Option<SessionQueue>,
 }
 
 impl Committed {
-    /// A transaction for which no session's queue waits.
+    /// Wraps a transaction that is not associated with a session's queue.
     pub fn new(pending: Pending) -> Committed {
         Committed { pending, queued: None, queue: None }
     }
 }
 
-/// A transaction that is in the tree and has no reply yet.
+/// A transaction that has been applied to the tree but not answered yet.
 pub(super) struct Unanswered {
     pub txn: Committed,
     pub applied: tree::Applied,
-    /// The number of outstanding changes that the transaction has made unnecessary.
+    /// The number of outstanding changes that became obsolete when the transaction was applied.
     pub changes: usize,
 }
 
 /// An operation that must finish before anything else is applied or answered.
 pub(super) enum InProgress {
+    /// A long transaction is being applied.
     Txn(LongTxn),
     /// The transaction is applied, and its reply waits until all its notifications are queued.
     Notify(Unanswered),
+    /// The reply to a long read is being built.
     Read(LongRead),
 }
 
 /// A multi, or the close of a session, that is applied in several steps.
 pub(super) struct LongTxn {
     pub txn: Committed,
-    /// Whether all its changes are in the tree, so that only the end of the transaction is left.
+    /// Whether all changes are in the tree, so that only the final step is left.
     pub is_complete: bool,
-    /// For the audit: the position in the request of the next part of a multi.
+    /// The position in the request of the next part of a multi to audit.
     pub audited: MultiCursor,
 }
 
@@ -58,7 +60,7 @@ impl LongTxn {
     }
 }
 
-/// A `getEphemerals` or multi-read whose answer is built in several steps.
+/// A `getEphemerals` or a multi-read whose reply is built in several steps.
 pub(super) struct LongRead {
     pub request: Request,
     pub op: OpCode,
@@ -79,7 +81,7 @@ pub(super) fn is_long(config: &ReplicaConfig, store: &Store, pending: &Pending) 
         Txn::Multi(_) => pending.parts() > config.portion("multi-applied-at-once"),
         Txn::CloseSession { paths } => {
             let ephemerals = store.tree.ephemerals_of(pending.record.header.client_id);
-            // A list that had to be cut short means many paths, or very long ones.
+            // A truncated list means that the session has very many paths, or very long ones.
             ephemerals > config.portion("large-session-ends-at-once")
                 || paths.as_deref().is_some_and(|paths| !txn::names_all(paths))
         }

@@ -1,13 +1,14 @@
-//! Operations that hold the tree for several steps: a long multi, the close of a session with many ephemerals, and a
-//! long read.
+//! Operations that occupy the tree for several steps: a long multi, the close of a session with many
+//! ephemerals, and a long read.
 //!
 //! # Invariants
 //!
-//! * Only one is in progress at a time, and meanwhile the node applies and answers nothing else. Pings, proposals and
-//!   acknowledgements continue.
-//! * No client reads and no watcher is notified between the first change of a transaction and the check of its digest.
-//!   This is what makes a multi or a close atomic to clients.
-//! * A transaction that has begun is committed, so it is applied to its end even if the role ends.
+//! * Only one such operation is in progress at a time, and until it finishes the node applies and answers
+//!   nothing else. Pings, proposals and acknowledgements are still handled.
+//! * Between a transaction's first change and the check of its digest, no client reads the tree and no
+//!   watcher is notified. This is what makes a multi or a close atomic for clients.
+//! * Only committed transactions are started, so a started transaction is always finished, even if the role
+//!   ends.
 
 use super::Applier;
 use super::in_progress::{Committed, InProgress, LongRead, LongTxn, Unanswered};
@@ -22,7 +23,8 @@ use crate::tree::Changes;
 use crate::txn::{Txn, kind};
 
 impl Applier {
-    /// Takes the next step of a long transaction: decodes parts, applies changes, or ends it.
+    /// Runs the next step of a long transaction. A step either decodes parts, applies changes, or completes
+    /// the transaction.
     pub(super) fn resume_txn(&mut self, cx: &mut Context<'_>, mut long: LongTxn) {
         if long.is_complete {
             return self.end_txn(cx, long.txn);
@@ -33,12 +35,14 @@ impl Applier {
         self.keep(InProgress::Txn(long));
     }
 
+    /// Applies the next batch of a long transaction's changes.
     fn apply_portion(&mut self, cx: &mut Context<'_>, long: &mut LongTxn) {
         let shared = cx.shared;
         let pending = &long.txn.pending;
         let header = &pending.record.header;
         let most = shared.config.parts_at_once;
         let mut store = shared.store_mut();
+        // The store was unlocked since the last step, so the cached value may be out of date.
         self.has_watchers = None;
         let mut changes = self.changes(shared);
         match &pending.record.txn {
@@ -71,32 +75,42 @@ impl Applier {
             }
             _ => unreachable!("only a multi and a close are applied in steps"),
         }
+        // Connection threads can lock the store again now. They see that a transaction is partly applied, and
+        // pass their reads to the core.
         drop(store);
         self.delivery.collect(&changes.all);
     }
 
+    /// Runs the final step of a long transaction: checks the digest and starts notifying the watchers.
     fn end_txn(&mut self, cx: &mut Context<'_>, txn: Committed) {
         let shared = cx.shared;
         let record = &txn.pending.record;
         let mut store = shared.store_mut();
+        // The changes are already in the tree. This call completes the transaction and advances the tree's
+        // last zxid.
         let applied = store.tree.apply(&record.header, &record.txn, &mut Changes::unheard());
         let changes = cx.proposer.applied(record.header.zxid);
         if !self.digests.verify(shared, cx.role, &store, record) {
             return cx.abandon(txn.pending.source);
         }
+        // This must happen before the write lock is released. Otherwise a read could see the complete
+        // transaction before its events are queued.
         self.delivery.begin_collected(shared);
-        // The steps of a close have audited all there is. A multi that failed is audited here, as a whole.
+        // The earlier steps have audited the deletes of a close and the parts of a successful multi. A failed
+        // multi is audited here, as a whole.
         if shared.audited() && matches!(record.txn, Txn::Multi(_)) {
             audit::applied(shared, &txn.pending, &applied, &[], None);
         }
         self.answer_after_events(cx, &mut store, Unanswered { txn, applied, changes }, Budget::NONE);
     }
 
-    /// Builds the next piece of a long answer, and queues the answer after the last piece.
+    /// Builds the next piece of a long reply. After the last piece, it queues the whole reply.
     pub(super) fn resume_read(&mut self, cx: &mut Context<'_>, mut long: LongRead) {
         let shared = cx.shared;
+        // Long replies do not count towards the hard limit of the connection's queue, so the limit is
+        // enforced here.
         if long.request.conn.unsent_pieces() > OUTGOING_HARD {
-            cx.drop_conn(&long.request.conn, "it asks for long answers and does not read them");
+            cx.drop_conn(&long.request.conn, "the client requests large replies but does not read them");
         }
         if long.request.conn.phase() == Phase::Established {
             let store = shared.store();
@@ -111,8 +125,8 @@ impl Applier {
         cx.finish_flight(&long.request.conn);
     }
 
-    /// Gives up the request that waits for the operation in progress. A transaction that has begun stays, for
-    /// [`Applier::fast_forward`].
+    /// Abandons the request that is waiting for the operation in progress. A partly applied transaction is
+    /// kept, so that [`Applier::fast_forward`] can finish it.
     pub(super) fn disown_in_progress(&mut self, cx: &mut Context<'_>) {
         match self.take_in_progress() {
             Some(InProgress::Txn(mut long)) => {

@@ -1,15 +1,25 @@
 //! Applies committed transactions to the tree, and sends the notifications and replies that depend on them.
 //!
-//! The work is done in steps. One hold of the store's write lock processes at most `APPLY_BATCH` entries of the
-//! pipeline, and one step stays within its budget. While entries are left the applier is *behind*: the tree shows a
-//! committed state, but not the latest one. Whatever means "everything that is committed" then has to wait for the
-//! tree: the answer to a `sync`, a snapshot for a learner, and the end of a hand-over.
+//! Proposed transactions wait in the [`Pipeline`], in zxid order. When one is committed, the [`Applier`]
+//! changes the tree, checks the digest, queues the watch notifications, queues the reply, and finally answers
+//! the reads that were waiting for that write.
+//!
+//! The work is done in bounded steps. The applier processes at most `APPLY_BATCH` entries before it releases
+//! the store's write lock, and stops when the step's budget is spent. An operation that is too large for one
+//! step becomes an [`InProgress`], and has the tree to itself until it finishes.
+//!
+//! While committed entries are waiting for a later step, the applier is *behind*: the tree shows a committed
+//! state, but not the latest one. Anything that must reflect every commit then has to wait for the tree to
+//! catch up. That applies to the reply to a `sync`, to a snapshot for a learner, and to the end of a
+//! leadership handover.
 //!
 //! # Invariants
 //!
-//! * The notifications of a transaction are queued before its reply, and its reply before any answer that is computed
-//!   later. If the notifications take several steps, the reply waits as [`InProgress::Notify`].
-//! * If the tree differs from a transaction's digest, neither that transaction nor any later one is answered.
+//! * The notifications of a transaction are queued before its reply, and its reply is queued before any reply
+//!   that is computed later. If the notifications take several steps, the reply waits as
+//!   [`InProgress::Notify`].
+//! * If the tree does not match a transaction's digest, neither that transaction nor any later one is
+//!   answered.
 
 mod delivery;
 mod fast_forward;
@@ -36,27 +46,30 @@ use delivery::Delivery;
 use in_progress::InProgress;
 use report::Report;
 
-/// Everything between the proposal of a transaction and its reply.
+/// Owns each transaction from the time it is proposed until it has been applied and answered.
 pub struct Applier {
     pipeline: Pipeline,
-    /// Only grows, until a new role or a new database begins.
+    /// The last committed zxid. It never decreases, except when the role changes or the database is replaced.
     committed: Zxid,
-    /// Everything up to here is applied and answered. Never exceeds `committed`.
+    /// The zxid up to which all transactions are applied and answered. It never exceeds `committed`.
     last: Zxid,
-    /// No transaction after this one is applied until a learner's snapshot has begun.
+    /// If set, no transaction after this zxid is applied. This keeps the tree at the zxid of a learner's
+    /// snapshot until that snapshot has begun.
     stop: Option<Zxid>,
+    /// The operation that needs more steps, if any. Nothing else is applied or answered until it finishes.
     in_progress: Option<Box<InProgress>>,
     delivery: Delivery,
     digests: DigestState,
-    /// The order in which the tasks get the tree.
+    /// The order in which the two tasks that need the tree get their steps.
     rotation: Rotation<2>,
-    /// Whether watches or the audit need the changes of a transaction. `None` means that it has to be looked up.
+    /// Caches whether any watch exists or auditing is enabled, in which case a transaction's changes must be
+    /// collected. Reset to `None` whenever a watch may have been added.
     has_watchers: Option<bool>,
     report: Report,
 }
 
 impl Applier {
-    /// `last` is the last transaction in the tree.
+    /// Creates an applier for a tree whose last transaction is `last`.
     pub fn new(last: Zxid) -> Applier {
         Applier {
             pipeline: Pipeline::default(),
@@ -72,7 +85,7 @@ impl Applier {
         }
     }
 
-    /// Continues after `last` with an empty pipeline.
+    /// Empties the pipeline, and treats everything up to `last` as committed and applied.
     pub fn restart(&mut self, last: Zxid) {
         self.pipeline = Pipeline::default();
         self.committed = last;
@@ -87,33 +100,35 @@ impl Applier {
         self.committed
     }
 
-    /// Everything up to here is applied and answered.
+    /// Returns the zxid up to which all transactions are applied and answered.
     pub fn last(&self) -> Zxid {
         self.last
     }
 
-    /// Applies nothing after this committed transaction until the stop is lifted with `None`.
+    /// Pauses applying after the committed transaction `zxid`. Passing `None` resumes it.
     pub fn stop_at(&mut self, zxid: Option<Zxid>) {
         self.stop = zxid;
     }
 
-    /// The evidence, if the tree differs from the ensemble's.
+    /// Returns the evidence if the tree has diverged from the ensemble's.
     pub fn divergence(&self) -> Option<&Divergence> {
         self.digests.divergence()
     }
 
-    /// For the changes of role that decide whether digests can be compared.
+    /// Gives access to the digest state, which a change of role has to update.
     pub fn digests_mut(&mut self) -> &mut DigestState {
         &mut self.digests
     }
 
-    /// Whether an operation holds the tree and must finish before anything else is applied or answered.
+    /// Returns whether an operation is in progress that must finish before anything else is applied or
+    /// answered.
     #[inline]
     pub fn is_occupied(&self) -> bool {
         self.in_progress.is_some()
     }
 
-    /// Whether [`Task::Commits`] has work. During an election the pipeline belongs to [`Applier::fast_forward`].
+    /// Returns whether [`Task::Commits`] has work to do. It has none during an election, when
+    /// [`Applier::fast_forward`] processes the pipeline instead.
     #[inline]
     pub fn has_commits(&self, role: &RoleState) -> bool {
         (self.is_occupied() || self.pipeline.is_ready(self.committed))
@@ -121,7 +136,7 @@ impl Applier {
             && !self.digests.is_lost()
     }
 
-    /// Whether something is committed or could be answered, but has not been processed.
+    /// Returns whether committed transactions, or requests that could be answered, are waiting for a step.
     #[inline]
     pub fn is_behind(&self, role: &RoleState) -> bool {
         self.has_commits(role) || role.has_held_reads()
@@ -133,16 +148,16 @@ impl Applier {
         self.pipeline.push(Entry::Txn(pending));
     }
 
-    /// Reports how long the transactions up to `upto` took to become durable on this member.
+    /// Reports how long each transaction up to `upto` took to become durable on this member.
     pub fn note_logged(&mut self, shared: &Shared, upto: Zxid, now: Now) {
         self.pipeline.logged(upto, now.mono, |header| {
             shared.note(&Event::Logged { age_ms: now.wall_ms.saturating_sub(header.time) });
         });
     }
 
-    /// Leaves an operation for the next step.
+    /// Saves an unfinished operation, which the next step resumes.
     fn keep(&mut self, operation: InProgress) {
-        assert!(self.in_progress.is_none(), "two operations hold the tree");
+        assert!(self.in_progress.is_none(), "another operation is already in progress");
         self.in_progress = Some(Box::new(operation));
     }
 

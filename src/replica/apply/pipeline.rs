@@ -1,8 +1,13 @@
-//! The queue between admission and reply.
+//! The queue in which transactions and requests wait between admission and their reply.
 //!
-//! It holds transactions in zxid order and, on a server that proposes, the requests that need no transaction but arrived
-//! while earlier ones of their connection were in flight. Entries leave in the order in which they came, so a read that
-//! follows a write of its session is answered from the state directly after that write.
+//! The pipeline holds transactions in zxid order. On a leader or a standalone server it also holds the
+//! requests that need no transaction but that a connection's thread could not answer, usually because an
+//! earlier request of the same connection was in flight.
+//!
+//! Entries leave strictly in the order in which they were added, and an uncommitted transaction blocks
+//! everything after it. A read therefore sees the earlier writes of its session and none of the later ones,
+//! and replies are sent in request order. A learner keeps its clients' requests in a queue per session
+//! instead (`held`).
 
 use crate::error::Code;
 use crate::limits::CHANGES_KEPT;
@@ -20,25 +25,27 @@ use std::sync::Arc;
     reason = "most entries are transactions, and a box would cost each an allocation"
 )]
 pub enum Entry {
-    /// Applied when its zxid is committed.
+    /// A transaction, which is applied once its zxid is committed.
     Txn(Pending),
-    /// Answered from the tree when all earlier entries are done. This includes the close of a local session, which has
-    /// no transaction.
+    /// A request that is answered from the tree once all earlier entries are done. This includes the close of
+    /// a local session, which needs no transaction.
     Read(Request),
-    /// A `sync` at a leader. Answered like a read, but only after a quorum has confirmed that this server still leads.
-    /// The commit of any later transaction is such a confirmation, so it never delays a write.
+    /// A `sync` on a leader. It is answered like a read, but only after a quorum has confirmed that this
+    /// server is still the leader. The commit of any later transaction is such a confirmation, so a `sync`
+    /// never delays a write.
     Sync(Request),
-    /// Refused without a transaction.
+    /// A request that is answered with this error, without a transaction.
     Refused(Request, Code),
 }
 
 #[derive(Debug, Default)]
 pub struct Pipeline {
     entries: VecDeque<Entry>,
+    /// The number of entries that are transactions.
     transactions: usize,
     /// The number of entries at the front that [`Pipeline::logged`] has already visited.
     logged: usize,
-    /// The number of syncs, from the front, that a quorum has confirmed.
+    /// The number of queued syncs that a quorum has confirmed. Syncs are confirmed oldest first.
     confirmed_syncs: usize,
 }
 
@@ -50,18 +57,19 @@ impl Pipeline {
         self.entries.push_back(entry);
     }
 
-    /// Returns the transaction that was taken last to the front.
+    /// Puts the transaction that was just popped back at the front.
     pub fn put_back(&mut self, pending: Pending) {
         self.transactions += 1;
         self.entries.push_front(Entry::Txn(pending));
     }
 
-    /// Lets the oldest unconfirmed [`Entry::Sync`] leave.
+    /// Marks the oldest unconfirmed [`PipelineEntry::Sync`] as confirmed, so that it can be answered.
     pub fn confirm_sync(&mut self) {
         self.confirmed_syncs += 1;
     }
 
-    /// Whether the first entry can be processed when everything up to `committed` may be applied.
+    /// Returns whether the first entry can be processed, given that the transactions up to `committed` may be
+    /// applied.
     pub fn is_ready(&self, committed: Zxid) -> bool {
         match self.entries.front() {
             None => false,
@@ -71,7 +79,7 @@ impl Pipeline {
         }
     }
 
-    /// The first entry, if it is a read.
+    /// Returns the first entry if it is a read.
     #[inline]
     pub fn first_read(&mut self) -> Option<&mut Request> {
         match self.entries.front_mut()? {
@@ -80,7 +88,7 @@ impl Pipeline {
         }
     }
 
-    /// The session of the first entry, if that is the transaction of a client of this learner.
+    /// Returns the session of the first entry, if that entry is a transaction for a client of this learner.
     pub fn next_queued(&self) -> Option<SessionId> {
         match self.entries.front()? {
             Entry::Txn(Pending { record, source: Source::Queued, .. }) => {
@@ -90,14 +98,14 @@ impl Pipeline {
         }
     }
 
-    /// Takes the first entry if it [is ready](Pipeline::is_ready).
+    /// Removes and returns the first entry if it [is ready](Pipeline::is_ready).
     pub fn pop_ready(&mut self, committed: Zxid) -> Option<Entry> {
         if !self.is_ready(committed) {
             return None;
         }
         let entry = self.entries.pop_front()?;
         if self.entries.is_empty() && self.entries.capacity() > CHANGES_KEPT {
-            // Frees the memory of a burst.
+            // Release the memory that a burst of requests has left allocated.
             self.entries = VecDeque::new();
         }
         self.logged = self.logged.saturating_sub(1);
@@ -109,13 +117,16 @@ impl Pipeline {
         Some(entry)
     }
 
-    /// Records when the transactions up to `upto` became durable on this server, and calls `note` once for each.
+    /// Records `now` as the time at which the transactions up to `upto` became durable on this server, and
+    /// calls `note` once for each of them.
     pub fn logged(&mut self, upto: Zxid, now: Instant, mut note: impl FnMut(&TxnHeader)) {
         while let Some(entry) = self.entries.get_mut(self.logged) {
             if let Entry::Txn(pending) = entry {
                 if pending.record.header.zxid > upto {
                     return;
                 }
+                // `self.logged` is reset when requests are removed, so a transaction can be visited more than
+                // once.
                 if pending.stages.logged == Instant::default() {
                     pending.stages.logged = now;
                     note(&pending.record.header);
@@ -125,7 +136,8 @@ impl Pipeline {
         }
     }
 
-    /// Finds a transaction by a linear search, which is only acceptable for sampled metrics.
+    /// Returns the header of a queued transaction. The search is linear, so use this only for sampled
+    /// metrics.
     pub fn header(&self, zxid: Zxid) -> Option<&TxnHeader> {
         self.entries.iter().find_map(|entry| match entry {
             Entry::Txn(pending) if pending.record.header.zxid == zxid => Some(&pending.record.header),
@@ -133,8 +145,8 @@ impl Pipeline {
         })
     }
 
-    /// Removes all requests and returns their connections, once per request. The transactions stay, because they may
-    /// still be committed.
+    /// Removes all client requests, and returns the connection of each. The transactions stay, because they
+    /// may still be committed.
     pub fn disown(&mut self) -> Vec<Arc<Conn>> {
         let mut conns = Vec::new();
         self.logged = 0;
@@ -153,7 +165,8 @@ impl Pipeline {
         conns
     }
 
-    /// Like [`Pipeline::disown`], but the requests move to the queues of their sessions. Only a former leader has any.
+    /// Like [`Pipeline::detach_requests`], but moves the requests to the queues of their sessions. Only a
+    /// former leader has requests to move, because a learner keeps them in those queues already.
     pub fn move_requests_to(&mut self, learner: &mut LearnerState) {
         self.logged = 0;
         self.confirmed_syncs = 0;
@@ -179,7 +192,7 @@ impl Pipeline {
         }
     }
 
-    /// The zxid of the last entry, if that is a transaction.
+    /// Returns the zxid of the last entry, if that entry is a transaction.
     pub fn last_zxid(&self) -> Option<Zxid> {
         match self.entries.back()? {
             Entry::Txn(pending) => Some(pending.record.header.zxid),
@@ -187,7 +200,7 @@ impl Pipeline {
         }
     }
 
-    /// Removes the last entry if it is a transaction after `last`.
+    /// Removes and returns the last entry if it is a transaction after `last`.
     pub fn pop_after(&mut self, last: Zxid) -> Option<Pending> {
         self.last_zxid().filter(|zxid| *zxid > last)?;
         let Entry::Txn(pending) = self.entries.pop_back()? else { return None };
@@ -200,7 +213,7 @@ impl Pipeline {
         self.entries.len()
     }
 
-    /// The number of entries that are transactions.
+    /// Returns the number of entries that are transactions.
     pub fn transactions(&self) -> usize {
         self.transactions
     }

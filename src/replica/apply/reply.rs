@@ -1,8 +1,10 @@
 //! Encodes the replies to applied transactions.
 //!
-//! The zxid in the header is that of the transaction. The header of a failed multi has no error; its parts report what
-//! happened. Nothing follows the reply to `closeSession`. A client whose session has moved to another server gets no
-//! reply, and loses its connection.
+//! The reply header contains the transaction's zxid. For a multi, the header reports success even if the
+//! multi failed, and the results of the parts contain the errors.
+//!
+//! The connection is closed after the reply to `closeSession`. If the client's session has moved to another
+//! server, the connection is closed without a reply.
 
 use crate::error::Code;
 use crate::jute::Writer;
@@ -20,13 +22,14 @@ use crate::tree::Applied;
 use crate::txn::{Txn, kind};
 use crate::types::{Now, SessionId, Stat, Zxid, mutant};
 
-/// Queues the reply if a client of this server waits for the transaction. The store must still be held.
+/// Queues the reply if a client of this server is waiting for the transaction. The caller must hold the
+/// store's lock, and must not have applied a later transaction.
 pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: &Applied, now: Now) {
     let Some(origin) = pending.origin() else { return };
     let zxid = Zxid(store.tree.last_zxid().0 - i64::from(mutant::on("answer-of-another")));
     let code = outcome(pending, applied);
     if is_moved(&pending.record.txn) {
-        shared.note(&Event::Dropped { conn: &origin.conn, why: "its session is held by another server now" });
+        shared.note(&Event::Dropped { conn: &origin.conn, why: "its session has moved to another server" });
         origin.conn.close_after_flush();
         return;
     }
@@ -36,10 +39,12 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
     }
     let codes = shared.config.error_codes;
     let bytes = match origin.op {
+        // A new session is answered with a connect response, which has no reply header.
         OpCode::CreateSession if code == Code::Ok => {
             Some(connect::send_response(&origin.conn, SessionId(pending.record.header.client_id), false))
         }
-        // The leader has refused the session, which the client sees as an expired one.
+        // The leader refused to create the session. The client sees the same response as for an expired
+        // session.
         OpCode::CreateSession => {
             let refused = ConnectResponse::refused(origin.conn.read_only_byte());
             origin.conn.push(|out| refused.encode(out));
@@ -51,6 +56,7 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
     if origin.op == OpCode::CloseSession {
         origin.conn.close_after_flush();
     }
+    // Nothing is counted if the session was refused or the connection was already closing.
     let Some(bytes) = bytes else { return };
     origin.conn.book_reply(origin.op, origin.xid, zxid, pending.stages.received, now.mono);
     let mut stages = pending.stages;
@@ -62,7 +68,8 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
     shared.note(&Event::Answered { conn: &origin.conn, op: origin.op, path, code, stages, bytes });
 }
 
-/// The code in the reply's header: that of an error transaction, or the result of applying.
+/// Returns the code for the reply header: the code of an error transaction, or else the result of applying
+/// the transaction.
 fn outcome(pending: &Pending, applied: &Applied) -> Code {
     match &pending.record.txn {
         Txn::Error { err } => Code::from_number(*err).unwrap_or(Code::SystemError),
@@ -71,8 +78,8 @@ fn outcome(pending: &Pending, applied: &Applied) -> Code {
     }
 }
 
-/// Whether the write or one of its parts was refused because the session has moved. As in ZooKeeper, the connection then
-/// closes without a reply, since its client is using another one.
+/// Returns whether the write, or one of its parts, was refused because the session has moved. As in
+/// ZooKeeper, the connection is then closed without a reply, because the client is already using another one.
 fn is_moved(txn: &Txn) -> bool {
     match txn {
         Txn::Error { err } => *err == Code::SessionMoved.number(),
@@ -81,6 +88,7 @@ fn is_moved(txn: &Txn) -> bool {
     }
 }
 
+/// Returns the path that a transaction refers to, or an empty string if it has no single path.
 pub(super) fn path_of(txn: &Txn) -> &str {
     match txn {
         Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => &c.path,
@@ -92,6 +100,7 @@ pub(super) fn path_of(txn: &Txn) -> &str {
     }
 }
 
+/// Appends the reply frame to `out` and returns its length.
 fn frame(
     origin: &Origin,
     txn: &Txn,
@@ -108,6 +117,7 @@ fn frame(
     }
     let frame = FrameBuilder::reply(out, ReplyHeader { xid: origin.xid, zxid, err: 0 });
     match (origin.op, txn) {
+        // The original `create` returns only the path. All newer variants return the stat too.
         (OpCode::Create, Txn::Create(c)) => Writer::new(out).string(Some(&c.path)),
         (_, Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c)) => {
             let mut w = Writer::new(out);
@@ -130,6 +140,7 @@ fn stat(applied: &Applied) -> Stat {
     applied.stat.unwrap_or_default()
 }
 
+/// Appends the results of a multi's parts to `out`.
 fn multi(txn: &Txn, applied: &Applied, codes: ErrorCodes, out: &mut Vec<u8>) {
     let Txn::Multi(parts) = txn else { return };
     for (part, (kind_now, result)) in parts.iter().zip(&applied.parts) {
@@ -140,6 +151,8 @@ fn multi(txn: &Txn, applied: &Applied, codes: ErrorCodes, out: &mut Vec<u8>) {
                     _ => result.code.number(),
                 };
                 let err = Code::from_number(err).map_or(err, |code| codes.translate(code).number());
+                // An error result has the type -1, the same value that the end marker uses. The code appears
+                // in both the header and the body.
                 write_multi_header(out, MULTI_END, err);
                 Writer::new(out).i32(err);
             }
@@ -147,6 +160,7 @@ fn multi(txn: &Txn, applied: &Applied, codes: ErrorCodes, out: &mut Vec<u8>) {
                 write_multi_header(out, kind::CREATE, 0);
                 Writer::new(out).string(Some(&c.path));
             }
+            // As in ZooKeeper, container and TTL creates have a result of type `create2`.
             (_, Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c)) => {
                 write_multi_header(out, kind::CREATE2, 0);
                 let mut w = Writer::new(out);

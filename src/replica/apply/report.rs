@@ -1,4 +1,5 @@
-//! Collects the figures of a step, so that the observer and the shared counters are updated once and not per request.
+//! Collects the metrics of one step of the applier, so that the observer and the shared counters are updated
+//! once per step rather than once per request.
 
 use super::pipeline::Pipeline;
 use crate::replica::context::Context;
@@ -7,17 +8,20 @@ use crate::replica::shared::Shared;
 
 #[derive(Default)]
 pub(super) struct Report {
-    /// A round is a step that has commits to apply, as in ZooKeeper's `CommitProcessor`.
+    /// The statistics of the current round. A round is a step that has commits to apply, and corresponds to
+    /// one iteration of ZooKeeper's `CommitProcessor`.
     round: Round,
-    /// Writes that were answered in this step and still count as outstanding.
+    /// The number of writes that were answered in this step but are still counted as outstanding.
     answered: usize,
-    /// The figures of the latest transactions, and how many in a row had the same ones.
+    /// The statistics of the last transaction, and the number of consecutive transactions with identical
+    /// statistics that have not been reported yet.
     repeated: Option<(Applied, usize)>,
 }
 
 impl Report {
     pub fn begin_round(&mut self, cx: &Context<'_>, pipeline: &Pipeline) {
         let waiting_writes = pipeline.transactions();
+        // Waiting reads are in the session queues on a learner, and in the pipeline on any other server.
         let waiting_reads = cx.role.waiting_requests().max(pipeline.len() - waiting_writes);
         self.round = Round { role: cx.role.for_metrics(), waiting_writes, waiting_reads, ..Round::default() };
         cx.shared.note(&Event::Begins(Work::Round));
@@ -33,13 +37,14 @@ impl Report {
         self.round.reads += 1;
     }
 
-    /// The reads that this round has answered so far.
+    /// Returns the number of reads answered so far in this round.
     #[inline]
     pub fn reads(&self) -> usize {
         self.round.reads
     }
 
-    /// A write has its reply. [`Report::end_step`] takes it off the outstanding requests.
+    /// Counts a write that has been answered. [`StepMetrics::end_step`] subtracts it from the outstanding
+    /// requests.
     #[inline]
     pub fn count_reply(&mut self) {
         self.answered += 1;

@@ -1,4 +1,5 @@
-//! One step of the applier: the operation in progress, then the entries of the pipeline that are ready.
+//! Runs one step of the applier: first the operation in progress, if any, and then the pipeline entries that
+//! are ready.
 
 use super::Applier;
 use super::in_progress::{InProgress, LongRead};
@@ -18,23 +19,26 @@ use crate::replica::work::{Budget, Task};
 use crate::types::Zxid;
 
 impl Applier {
-    /// Answers a request that needs no transaction, after everything that is queued before it.
+    /// Queues a request that needs no transaction. It is answered once all earlier entries in the pipeline
+    /// are done.
     pub fn answer_in_order(&mut self, cx: &mut Context<'_>, entry: Entry) {
         self.change_and_step(cx, |applier| applier.pipeline.push(entry));
     }
 
-    /// Everything up to `upto` is committed.
+    /// Marks all transactions up to `upto` as committed, and starts applying them.
     pub fn commit(&mut self, cx: &mut Context<'_>, upto: Zxid) {
         self.change_and_step(cx, |applier| applier.committed = applier.committed.max(upto));
     }
 
-    /// A quorum has confirmed the leader for the oldest sync that waits for this.
+    /// Records that a quorum has confirmed this leader for the oldest unconfirmed `sync`.
     pub fn confirm_sync(&mut self, cx: &mut Context<'_>) {
         self.change_and_step(cx, |applier| applier.pipeline.confirm_sync());
     }
 
-    /// Runs `change`, which may make an entry ready, and processes that at once. An applier that was behind already
-    /// waits for its turn instead: otherwise every input would cost a whole step.
+    /// Calls `change`, which may make an entry ready, and then runs a step immediately.
+    ///
+    /// If the applier was already behind, the step is left to the scheduler. Otherwise every input would cost
+    /// a full step while there is a backlog.
     #[inline]
     fn change_and_step(&mut self, cx: &mut Context<'_>, change: impl FnOnce(&mut Applier)) {
         let was_behind = self.is_behind(cx.role);
@@ -44,7 +48,8 @@ impl Applier {
         }
     }
 
-    /// One step of the work on the tree: first the operation that holds it, then the tasks that wait for it.
+    /// Runs one step: resumes the operation in progress, if any, and then runs the tasks that are waiting for
+    /// the tree.
     pub fn step(&mut self, cx: &mut Context<'_>) {
         let has_commits = self.committed > self.last;
         if has_commits {
@@ -52,8 +57,8 @@ impl Applier {
         }
         match self.take_in_progress() {
             None => self.share_tree(cx),
-            // Nothing else runs after the last part either: the reply may be long, and the snapshot thread needs a
-            // moment in which the tree is whole.
+            // No other task runs in this step, even if the transaction finishes. Its reply may be large, and
+            // the snapshot thread needs a moment at which no transaction is partly applied.
             Some(InProgress::Txn(txn)) => self.resume_txn(cx, txn),
             Some(InProgress::Notify(unanswered)) => {
                 self.resume_delivery(cx, unanswered);
@@ -64,21 +69,25 @@ impl Applier {
                 self.share_tree(cx);
             }
         }
+        // The transactions that were just applied may have completed syncs on a learner.
         self.answer_syncs(cx);
         self.report.end_step(cx.shared);
         if has_commits {
-            // The first zxid of an epoch can be committed without being a transaction.
+            // The first zxid of an epoch can be committed although no transaction has it. Once nothing is
+            // left to apply, `last` is advanced to cover such a zxid.
             if !self.has_commits(cx.role) {
                 self.last = self.last.max(self.committed);
             }
             self.report.end_round(cx.shared);
         }
+        // Clients must not be served from a tree that has diverged.
         if self.digests.is_lost() {
-            self.stop_serving(cx, "this server's tree differs from the ensemble's");
+            self.stop_serving(cx, "this server's tree has diverged from the ensemble's");
         }
     }
 
-    /// Gives the tasks that need the tree one step each, as long as it is free.
+    /// Runs one step of each task that needs the tree, stopping if one of them starts an operation that needs
+    /// more steps.
     #[inline]
     fn share_tree(&mut self, cx: &mut Context<'_>) {
         self.rotation = self.rotation.run(self.is_occupied(), |task| {
@@ -86,35 +95,44 @@ impl Applier {
             if task == Task::HeldReads {
                 self.answer_held_reads(cx, budget);
             } else {
+                // The write lock is released after each batch, so that readers on other threads do not have
+                // to wait for the whole step.
                 while self.apply_batch(cx, budget) {}
             }
             self.is_occupied()
         });
     }
 
-    /// Whether nothing more may be applied or answered within `budget`.
+    /// Returns whether the step has to end, because its budget is spent or an operation occupies the tree.
     #[inline]
     pub(super) fn is_step_over(&self, cx: &Context<'_>, budget: Budget) -> bool {
         cx.meter.is_spent(budget) || self.is_occupied()
     }
 
-    /// Processes entries under one hold of the store. Returns false when none is ready or the step is over.
+    /// Processes up to `APPLY_BATCH` entries while holding the store's write lock. Returns false if no
+    /// further entry is ready or the step has to end.
     fn apply_batch(&mut self, cx: &mut Context<'_>, budget: Budget) -> bool {
         let shared = cx.shared;
         let mut store = shared.store_mut();
+        // Connection threads may have added watches while the store was unlocked.
         self.has_watchers = None;
         for _ in 0..APPLY_BATCH {
             if self.digests.is_lost() || self.is_step_over(cx, budget) {
                 return false;
             }
+            // On a learner, reads that a client sent before its next write must be answered before that write
+            // is applied.
             if let Some(session) = self.reads_before_next(cx.role) {
                 self.answer_ready(cx, &store, session, budget);
                 continue;
             }
+            // A `setWatches` stays at the front of the pipeline until all its paths are registered, one batch
+            // per iteration.
             if let Some(work) = self.pipeline.first_read().and_then(|read| read.set_watches(shared, &store)) {
                 cx.meter.charge(work);
                 continue;
             }
+            // `stop` pauses applying until a learner's snapshot has begun at that zxid.
             let limit = self.stop.map_or(self.committed, |stop| stop.min(self.committed));
             match self.pipeline.pop_ready(limit) {
                 None => return false,
@@ -126,24 +144,29 @@ impl Applier {
         true
     }
 
-    /// Answers a request that needs no transaction. The store shows everything that was committed before it.
+    /// Answers a request that needs no transaction. The caller ensures that all transactions which the
+    /// request must see are applied.
     pub(super) fn read(&mut self, cx: &mut Context<'_>, store: &Store, mut request: Request) {
-        assert!(!self.is_occupied(), "a read would overtake an event, or see a part of a multi");
+        assert!(!self.is_occupied(), "a read must not overtake an event or see a partly applied transaction");
         let shared = cx.shared;
         self.report.count_read();
-        // The read may add the first watch.
+        // The read may add a watch, which invalidates the cached value.
         self.has_watchers = None;
+        // Any paths of a `setWatches` that are still left must be registered before the reply.
         while let Some(work) = request.set_watches(shared, store) {
             cx.meter.charge(work);
         }
         let queued = request.conn.outgoing_len();
         match request.op.filter(|_| request.conn.phase() == Phase::Established) {
+            // The connection has closed, so there is no one to answer.
             None => {}
+            // Only the close of a local session gets here. Closing a global session needs a transaction.
             Some(OpCode::CloseSession) => local::close(cx, store, &request),
             Some(op) => {
                 let checks = AclChecks::default();
                 let ask = request.ask(op, &checks);
                 if long_answer::is_long(shared, store, &ask) {
+                    // The request stays in flight until `resume_read` has built the whole reply.
                     return self.keep(InProgress::Read(LongRead::new(request, op, checks)));
                 }
                 read::answer(shared, store, &ask, cx.now.mono);
@@ -152,11 +175,14 @@ impl Applier {
         }
         let bytes = request.conn.outgoing_len().saturating_sub(queued);
         cx.meter.charge(1 + (bytes / BYTES_A_UNIT) as u64);
+        // This must come after the reply is queued. Once nothing is in flight, the connection's thread
+        // answers later reads itself.
         cx.finish_flight(&request.conn);
     }
 
+    /// Answers a request with an error, without a transaction.
     pub(super) fn refuse(&self, cx: &mut Context<'_>, store: &Store, request: &Request, code: Code) {
-        assert!(!self.is_occupied(), "a refusal's zxid would overtake an event");
+        assert!(!self.is_occupied(), "an error reply must not reveal a zxid before its events are queued");
         if cx.shared.audited() {
             audit::refused(cx.shared, request, code);
         }

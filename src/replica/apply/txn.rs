@@ -1,4 +1,5 @@
-//! The way of one committed transaction: into the tree, to the watchers, and back to its client.
+//! Processes one committed transaction: applies it to the tree, notifies the watchers, and replies to the
+//! client.
 
 use super::held::Claim;
 use super::in_progress::{Committed, InProgress, LongTxn, Unanswered, is_long};
@@ -20,6 +21,7 @@ use crate::types::stages::StageTimes;
 use crate::types::{ServerRole, SessionId};
 
 impl Applier {
+    /// Applies a committed transaction, or starts applying it if it is too large for one step.
     pub(super) fn apply(
         &mut self,
         cx: &mut Context<'_>,
@@ -28,6 +30,8 @@ impl Applier {
         budget: Budget,
     ) {
         let mut txn = Committed::new(pending);
+        // On a learner, the request is in its session's queue, possibly after reads that have to be answered
+        // first.
         if matches!(txn.pending.source, Source::Queued) {
             txn.queued = Some(SessionId(txn.pending.record.header.client_id));
             match self.claim(cx, store, &mut txn.pending) {
@@ -42,14 +46,17 @@ impl Applier {
         }
     }
 
-    /// A list for the changes of a transaction. It discards them unless watches or the audit need them.
+    /// Returns a collector for the changes of a transaction. If no watch exists and auditing is disabled, the
+    /// collector discards them.
     pub(super) fn changes<'t>(&mut self, shared: &Shared) -> Changes<'t> {
-        // Adding a watch needs the store, so no other thread can add one while this thread holds it for writing.
+        // The cached value is safe to use because adding a watch requires the store's lock. No other thread
+        // can add one while this thread holds the write lock.
         let has_watchers =
             *self.has_watchers.get_or_insert_with(|| shared.audited() || !shared.watches.lock().is_empty());
         if has_watchers { Changes::default() } else { Changes::unheard() }
     }
 
+    /// Applies a transaction that fits into one step.
     #[inline]
     fn apply_whole(&mut self, cx: &mut Context<'_>, store: &mut Store, txn: Committed, budget: Budget) {
         let shared = cx.shared;
@@ -61,11 +68,17 @@ impl Applier {
         let applied = store.tree.apply(&record.header, &record.txn, &mut changes);
         cx.meter.charge(units(&record.txn, before.saturating_sub(store.tree.node_count())));
         let outstanding = cx.proposer.applied(record.header.zxid);
+        // The digest is checked before anything is sent, so that no client sees an event or a result from a
+        // tree that has diverged.
         if !self.digests.verify(shared, cx.role, store, record) {
             drop(changes);
             return cx.abandon(txn.pending.source);
         }
+        // ZooKeeper guarantees that a client gets the event for a change before it can see the change, so
+        // notifications are queued before any reply.
         cx.meter.charge(self.delivery.begin(shared, &changes.all, cx.wakeups));
+        // The audit record is reported before the reply is queued, so that the connection can hold back the
+        // reply until the record is on disk.
         if shared.audited() {
             if let Txn::Multi(parts) = &record.txn {
                 let mut cursor = MultiCursor::default();
@@ -80,14 +93,16 @@ impl Applier {
         self.answer_after_events(cx, store, Unanswered { txn, applied, changes: outstanding }, budget);
     }
 
-    /// Queues the next notifications of the last transaction, and its reply after the last of them.
+    /// Queues the next batch of notifications for the last transaction. After the final batch, it also queues
+    /// the reply.
     pub(super) fn resume_delivery(&mut self, cx: &mut Context<'_>, unanswered: Unanswered) {
         let mut store = cx.shared.store_mut();
         cx.meter.charge(self.delivery.resume(cx.shared, cx.wakeups));
         self.answer_after_events(cx, &mut store, unanswered, Budget::NONE);
     }
 
-    /// Replies now if all notifications are queued, and otherwise in a later step.
+    /// Replies immediately if all notifications have been queued. Otherwise the reply is left for a later
+    /// step.
     #[inline]
     pub(super) fn answer_after_events(
         &mut self,
@@ -97,7 +112,8 @@ impl Applier {
         budget: Budget,
     ) {
         if self.delivery.is_unfinished() {
-            // A snapshot may begin before the reply, and its session table must agree with its tree.
+            // A snapshot may begin before the reply is queued, and its session table must be consistent with
+            // its tree. The table is therefore updated now.
             store.note_session(&unanswered.txn.pending.record);
             self.keep(InProgress::Notify(unanswered));
         } else {
@@ -105,7 +121,8 @@ impl Applier {
         }
     }
 
-    /// Completes a transaction after its notifications: its effects on sessions, its reply, and the reads that waited.
+    /// Completes a transaction whose notifications are all queued: updates the sessions, queues the reply,
+    /// and answers the reads that were waiting for it.
     #[inline]
     fn answer(&mut self, cx: &mut Context<'_>, store: &mut Store, unanswered: Unanswered, budget: Budget) {
         let Unanswered { txn: Committed { mut pending, queued, mut queue }, applied, changes } = unanswered;
@@ -121,15 +138,19 @@ impl Applier {
         reply::reply(shared, store, &pending, &applied, cx.now);
         match pending.source {
             Source::Client(origin) => {
+                // The in-flight count is lowered only after the reply is queued. Once the count is zero, the
+                // connection's thread answers later reads itself, and their replies must follow this one.
                 shared.end_flight(&origin.conn);
                 self.report.count_reply();
                 cx.wakeups.add(&origin.conn);
             }
+            // The move of the session is now committed, so the connect request can be answered.
             Source::Resumes(conn, session) => connect::take_over(cx, conn, session, header.zxid),
             Source::Own | Source::Elsewhere | Source::Queued => {}
         }
 
         let reads_before = self.report.reads();
+        // On a learner, the reads that followed this write in its session can now be answered.
         if let Some(session) = queued {
             self.answer_ready(cx, store, session, budget);
         }
@@ -138,7 +159,8 @@ impl Applier {
         }
 
         if is_long {
-            // Freeing is slow, because each part has several allocations.
+            // Freeing a long multi is slow because each part has several allocations, so another thread does
+            // it.
             shared.discard(8 * applied.parts.len(), (applied, pending.record.txn));
         } else {
             store.tree.take_back(applied);
@@ -151,12 +173,13 @@ impl Applier {
     }
 }
 
-/// Records that a transaction is applied now, and returns its times including that of the reply.
+/// Records that a transaction is being committed and applied now. Returns a copy of its stage times in which
+/// the reply time is also set.
 #[inline]
 fn stamp(stages: &mut StageTimes, role: ServerRole, cx: &Context<'_>) -> StageTimes {
     let now = cx.now.mono;
     if role == ServerRole::Standalone {
-        // On a standalone server, becoming durable is the commit.
+        // On a standalone server, a transaction is committed at the moment it becomes durable.
         stages.logged = now;
     }
     stages.committed = now;

@@ -1,4 +1,4 @@
-//! The cost of a transaction in units of work, and the metrics of the znodes that it wrote.
+//! Computes the cost of applying a transaction, and reports the znodes that it wrote to the metrics.
 
 use crate::limits::BYTES_A_UNIT;
 use crate::replica::observe::Event;
@@ -6,7 +6,8 @@ use crate::replica::shared::Shared;
 use crate::txn::{SubTxn, Txn};
 use crate::types::path;
 
-/// The cost of applying a transaction that has deleted `deleted` znodes.
+/// Returns the units of work for applying a transaction. `deleted` is the number of znodes by which it has
+/// shrunk the tree.
 pub(super) fn units(txn: &Txn, deleted: usize) -> u64 {
     let data = |txn: &Txn| one_written(txn).map_or(0, |(_, bytes)| bytes / BYTES_A_UNIT);
     let (parts, data) = match txn {
@@ -39,7 +40,8 @@ pub(super) fn paths_deleted(shared: &Shared, paths: &[String]) {
     paths.iter().for_each(|path| shared.note(&Event::Written { path, bytes: 0, times: 1 }));
 }
 
-/// Reports the znodes that parts of a multi have written. Consecutive parts with equal figures are reported together.
+/// Reports the znodes that parts of a multi have written. Consecutive parts are reported as one event if they
+/// have the same top-level ancestor, path length and data length.
 pub(super) fn parts_written(shared: &Shared, parts: &[SubTxn]) {
     let tell =
         |(path, bytes, times): (&str, usize, usize)| shared.note(&Event::Written { path, bytes, times });
@@ -57,7 +59,7 @@ pub(super) fn parts_written(shared: &Shared, parts: &[SubTxn]) {
     alike.into_iter().for_each(tell);
 }
 
-/// Path and data length of the znode that a transaction, or a part of one, has written.
+/// Returns the path and data length of the znode that a single operation has created, changed or deleted.
 fn one_written(txn: &Txn) -> Option<(&str, usize)> {
     let (path, data) = match txn {
         Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => (&c.path, c.data.as_ref()),

@@ -1,14 +1,16 @@
-//! Takes a connection's frames, on the connection's own thread. Reads are answered here, and the rest goes to the core.
+//! Handles a connection's frames on the connection's own thread. Reads are answered here where possible, and
+//! all other requests are passed to the core.
 //!
 //! # Invariants
 //!
-//! * A read is answered here only if no earlier request of its connection is in flight and all notifications of the last
-//!   transaction are queued. Otherwise it goes to the core too, which keeps it in order. While connections are held through an
-//!   election, no read and no ping is answered here.
-//! * A long answer is built by the core, and its connection is not read meanwhile. A client that pipelines such requests
-//!   gets the next answer when it has taken the previous one.
-//! * Auth packets are handled at once, as in ZooKeeper. Later requests have the new identity, and earlier ones do not.
-//! * No frame is taken from a connection while one of its SASL tokens is being processed.
+//! * A read is answered here only if no earlier request of its connection is in flight, and all notifications
+//!   of the last transaction are queued. Otherwise it goes to the core, which keeps it in order.
+//! * While connections are held open through an election, no read or ping is answered here.
+//! * Long replies are built by the core, and the connection is not read in the meantime. A client that
+//!   pipelines such requests gets the next reply only after it has read the previous one.
+//! * Auth packets are handled immediately, as in ZooKeeper. Later requests have the new identity, but earlier
+//!   ones that are still in flight do not.
+//! * No frame is accepted from a connection while one of its SASL tokens is being processed.
 
 use super::login;
 use super::{Conn, Phase};
@@ -35,8 +37,10 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Takes one frame's body. `received` is when its last byte was read; `over_limit` marks a
-/// request for a watch beyond the client's limit, which is refused in order.
+/// Handles the body of one frame.
+///
+/// `received` is the time at which its last byte was read. `over_limit` is set if the request would add a
+/// watch beyond the client's limit. Such a request is refused, in order with the client's other requests.
 pub fn accept(
     shared: &Shared,
     conn: &Arc<Conn>,
@@ -48,7 +52,7 @@ pub fn accept(
     conn.stats.received.fetch_add(1, Ordering::Relaxed);
     match conn.phase() {
         Phase::Fresh => connect(conn, body),
-        Phase::Connecting => Accepted::Close("a request before the session was established"),
+        Phase::Connecting => Accepted::Close("the client sent a request before its session was established"),
         Phase::Closed => Accepted::Finish,
         Phase::Established => request(shared, conn, body, received, now, over_limit),
     }
@@ -57,17 +61,18 @@ pub fn accept(
 fn connect(conn: &Arc<Conn>, body: &[u8]) -> Accepted {
     match ConnectRequest::decode(body) {
         Ok(request) => Accepted::ToCore(accept_connect(conn, request)),
-        Err(_) => Accepted::Close("the first frame is no connect request"),
+        Err(_) => Accepted::Close("the first frame is not a connect request"),
     }
 }
 
-/// Takes a connect request that the I/O layer decoded. Nothing may be read from the connection
-/// until its phase has changed again.
+/// Accepts a connect request that the I/O layer has already decoded. No further frames may be read from the
+/// connection until the node has changed its phase.
 pub fn accept_connect(conn: &Arc<Conn>, request: ConnectRequest) -> Input {
     conn.set_phase(Phase::Connecting);
     Input::Connect { conn: conn.clone(), request }
 }
 
+/// Handles a frame on a connection that has a session.
 fn request(
     shared: &Shared,
     conn: &Arc<Conn>,
@@ -76,12 +81,15 @@ fn request(
     now: Now,
     over_limit: bool,
 ) -> Accepted {
+    // Any frame shows that the client is alive, even if the request is then refused.
     conn.touch(now.mono);
     let mut r = Reader::new(body);
     let Ok(header) = RequestHeader::decode(&mut r) else {
-        return Accepted::Close("a frame without a request header");
+        return Accepted::Close("the frame is too short for a request header");
     };
     let op = OpCode::from_number(header.op);
+    // Authentication requests bypass the core and any requests in flight. They are also the only ones that an
+    // unauthenticated client may send when authentication is required.
     match op {
         Some(OpCode::Auth) => return auth(shared, conn, header.xid, r),
         Some(OpCode::Sasl) => return login::begin(conn, header.xid, r),
@@ -92,13 +100,17 @@ fn request(
     }
     conn.track_reconnect(op);
     if op == Some(OpCode::Ping) {
-        // Clients ping when they are idle, and an idle connection has to stay small.
+        // A ping means that the client is idle, so free its cached ACL results to keep the connection small.
         conn.forget_verdicts();
     }
     let served = op.filter(|op| serves(*op));
-    // A limit never refuses a ping or the close of a session.
+    // A ping or a `closeSession` is never refused because of a limit.
     let over_limit = over_limit && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
+    // Replies must be sent in request order. The core lowers the in-flight count only after it has queued a
+    // reply, so at zero a reply from this thread cannot overtake an earlier one.
     let waits = (conn.in_flight() > 0 && !mutant::on("read-overtakes-write")) || shared.is_holding();
+    // `setWatches` registers as many paths as it can on this thread. Any that are left go to the core with
+    // the request.
     let watches = match served {
         Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) if !over_limit => {
             set_watches::begin(shared, conn, op, r.rest(), waits)
@@ -106,6 +118,8 @@ fn request(
         _ => None,
     };
     let mut long = false;
+    // The fast path answers a read on this thread. The store stays locked until the reply is queued, so the
+    // reply precedes the events of any later transaction, including those for a watch that this read sets.
     if let Some(op) = served
         && !(op.is_ordered() || over_limit || waits || watches.is_some())
         && let Some(store) = shared.store_for(op)
@@ -119,7 +133,11 @@ fn request(
             return Accepted::Answered;
         }
     }
+    // Everything else goes to the core. That includes reads with long replies, which the core builds in
+    // steps.
     conn.set_long_read(long);
+    // Each part of a multi costs about as much as a whole request, so a long multi counts as more than its
+    // size towards the limit on outstanding bytes.
     let weight =
         if served == Some(OpCode::Multi) && body.len() >= LONG_MULTI { LONG_MULTI_WEIGHT } else { 1 };
     shared.begin_flight(conn, body.len() * weight);
@@ -136,27 +154,28 @@ fn request(
 }
 
 thread_local! {
-    /// Holds the requests of this thread's connections on their way to the core.
+    /// Memory for the requests that this thread passes to the core.
     static ARENA: RefCell<Arena> = RefCell::new(Arena::new());
 }
 
-/// A copy that outlives the connection's buffer.
+/// Copies a request out of the connection's read buffer.
 fn keep(bytes: &[u8]) -> Bytes {
     ARENA.with_borrow_mut(|arena| arena.make(bytes.len(), |out| out.extend_from_slice(bytes)))
 }
 
-/// Whether a client may send this op code. The server's own operations, and `check` outside a multi, are answered like
-/// unknown ones.
+/// Returns whether a client may send this op code. The server's internal operations, and a `check` outside a
+/// multi, are treated like unknown op codes.
 fn serves(op: OpCode) -> bool {
     !matches!(op, OpCode::Check | OpCode::CreateSession) && rule(op) != Rule::ServerOnly
 }
 
+/// Handles an auth packet (`addauth`).
 fn auth(shared: &Shared, conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
     let Ok(Decoded::Auth { scheme, auth }) = Decoded::decode(OpCode::Auth, &mut r) else {
-        return Accepted::Close("an auth packet that cannot be read");
+        return Accepted::Close("the auth packet cannot be decoded");
     };
     let held = conn.identities();
-    // ZooKeeper's providers throw on null data, which the client sees as AUTHFAILED.
+    // ZooKeeper's providers throw an exception on null data, which the client sees as `AuthFailed`.
     let outcome = match auth {
         Some(auth) => shared.config.providers.authenticate(&scheme, auth.0, conn.peer.ip(), &held),
         None => AuthOutcome::Failed(Refusal::new(Reason::AuthRefused, "nothing but null was presented")),
@@ -167,6 +186,7 @@ fn auth(shared: &Shared, conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
             refuse_auth(shared, conn, xid, &scheme, &why)
         }
         AuthOutcome::Added(ids) => {
+            // This also queues any events that were withheld until the client had these identities.
             conn.authenticate(shared, ids);
             shared.note(&Event::Authenticated { conn, scheme: &scheme, principal: None, refused: None });
             let zxid =
@@ -190,7 +210,8 @@ fn refuse_auth(shared: &Shared, conn: &Conn, xid: i32, scheme: &str, why: &Refus
     Accepted::Finish
 }
 
-/// Refuses the request and closes the connection if authentication is required and the client has not done it.
+/// If authentication is required and the client has not authenticated, refuses the request and closes the
+/// connection. Returns `None` if the request may proceed.
 fn unproven(shared: &Shared, conn: &Conn, xid: i32, op: Option<OpCode>) -> Option<Accepted> {
     if login::is_proven(shared, conn) {
         return None;

@@ -1,17 +1,23 @@
-//! The node's side of SASL authentication: it passes tokens out, and acts on the results.
+//! The node's side of SASL authentication: it passes the client's tokens to the I/O layer and acts on the
+//! results.
 //!
-//! The exchange itself runs in the I/O layer, on threads that may block; see [`crate::auth::sasl`].
+//! The exchange itself runs in the I/O layer, on threads that are allowed to block. See
+//! [`crate::auth::sasl`].
 //!
 //! # Invariants
 //!
-//! * Replies are those of `ZooKeeperServer.processSasl`. They have the zxid 0, and a token even after an error, because
-//!   the client always reads one.
-//! * A connection authenticates once, and its SASL identities come only from a [`Login`].
-//! * If authentication is required, a refusal ends a session that the connection has just opened. A session that it has
-//!   resumed may belong to an authenticated client, and lives on until its timeout.
-//! * `allowSaslFailedClients` keeps a connection for a few refusals only, because some clients retry for ever.
-//! * A client that is refused after the server's first token gets the reply at once, but is disconnected a little later.
-//!   Such a client may believe that it has authenticated, and would otherwise reconnect without a pause.
+//! * Replies match those of `ZooKeeperServer.processSasl`. They have the zxid 0, and they contain a token
+//!   field even after an error, because the client always reads one.
+//! * A connection completes at most one SASL exchange successfully, and its SASL identities come only from a
+//!   [`Login`].
+//! * If authentication is required and fails, a session that the connection has just opened is ended. A
+//!   session that the connection has resumed may belong to an authenticated client, so it stays alive until
+//!   its timeout.
+//! * With `allowSaslFailedClients`, a connection stays open for only a few failures, because some clients
+//!   retry forever.
+//! * A client that fails after the server has sent its first token gets the reply immediately, but is
+//!   disconnected only after a delay. Such a client may believe that it has authenticated, and would
+//!   otherwise reconnect in a tight loop.
 
 use super::{Conn, Phase};
 use crate::auth::reason::Reason;
@@ -27,33 +33,35 @@ use crate::types::Zxid;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The state of an exchange after a step.
+/// The state of a SASL exchange after one token has been processed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SaslEnd {
-    /// The client's next token is awaited.
+    /// The server is waiting for the client's next token.
     GoesOn,
     LoggedIn,
-    /// Refused, and the connection stays open without an identity.
+    /// Authentication failed, but the connection stays open without a SASL identity.
     Kept(Reason),
-    /// Refused; the connection closes once the reply is sent.
+    /// Authentication failed, and the connection closes once the reply is sent.
     Closes(Reason),
-    /// Refused, and the reply is queued. After a pause the caller calls [`Conn::close_after_flush`] and wakes the
-    /// connection.
+    /// Authentication failed, and the reply is queued. After a delay, the caller must call
+    /// [`Conn::close_after_flush`] and wake the connection.
     ClosesLater(Reason),
-    /// A fault of the server, or a temporary one. The connection closes without a reply.
+    /// Authentication failed because of a fault on the server or a temporary problem. The connection closes
+    /// without a reply.
     Broken(Reason),
 }
 
-/// Takes a SASL request. The connection is not read until the step is finished.
+/// Accepts a SASL request. No further frames are read from the connection until its token has been processed.
 pub(super) fn begin(conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
     let Ok(Decoded::Sasl { token }) = Decoded::decode(OpCode::Sasl, &mut r) else {
-        return Accepted::Close("a SASL request that cannot be read");
+        return Accepted::Close("the SASL request cannot be decoded");
     };
     conn.login.under_way.store(true, Ordering::Release);
     Accepted::Sasl { xid, token: token.map(|token| token.0.to_vec()) }
 }
 
-/// Why a token is refused before any exchange looks at it: it is too long, or its client is logged in.
+/// Returns a refusal if the token must not be processed at all, because it is too long or the client has
+/// already authenticated.
 pub fn sasl_token_refusal(conn: &Conn, token: Option<&[u8]>) -> Option<Refusal> {
     let length = token.map_or(0, <[u8]>::len);
     if length > SASL_TOKEN {
@@ -64,14 +72,15 @@ pub fn sasl_token_refusal(conn: &Conn, token: Option<&[u8]>) -> Option<Refusal> 
     Some(Refusal::new(Reason::SaslSequence, "this connection is logged in").of(login.principal.as_str()))
 }
 
-/// Answers a token where no login is configured: a null token and no error, as in ZooKeeper. The session goes
-/// on without an identity.
+/// Answers a SASL request on a server that has no SASL configuration. As in ZooKeeper, the reply has a null
+/// token and no error, and the session continues without a SASL identity.
 pub fn without_sasl(conn: &Conn, xid: i32) {
     reply(conn, xid, Code::Ok, None);
     end(conn);
 }
 
-/// Acts on the result of a step: replies, and adds identities or closes the connection. May be called on any thread.
+/// Acts on the result of processing a token: queues the reply, and adds the client's identities or closes the
+/// connection. This may be called on any thread.
 pub fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep) -> SaslEnd {
     let ended = match step {
         SaslStep::Challenge(token) => {
@@ -91,6 +100,7 @@ pub fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep) -> Sa
             SaslEnd::Broken(refusal.reason)
         }
     };
+    // Reading resumes only now, so that the client's next request has the new identities.
     end(conn);
     ended
 }
@@ -108,17 +118,19 @@ fn refuse(shared: &Shared, conn: &Conn, xid: i32, refusal: &Refusal) -> SaslEnd 
     let enforcement = &shared.config.enforcement;
     let secure = enforcement.is_secure();
     let again = || conn.login.kept.fetch_add(1, Ordering::Relaxed) >= REFUSED_LOGINS_KEPT;
+    // `allowSaslFailedClients` has no effect when SASL authentication is required.
     if enforcement.keep_failed && !secure && !again() {
         reply(conn, xid, Code::Ok, None);
         return SaslEnd::Kept(refusal.reason);
     }
     let code = if secure { Code::SessionClosedRequireSaslAuth } else { Code::AuthFailed };
     reply(conn, xid, shared.config.error_codes.translate(code), None);
-    // A client that has authenticated with another scheme keeps its session, and may resume it.
+    // Only a new session is ended, and only if the client has not authenticated with another accepted scheme.
+    // Such a client keeps its session and may resume it.
     let stranger = secure && !is_proven(shared, conn) && conn.login.new_session.load(Ordering::Relaxed);
     conn.login.turned_away.store(stranger, Ordering::Release);
     if conn.login.challenged.load(Ordering::Relaxed) {
-        // This stops reading, while the queued reply is still sent.
+        // Setting only the phase stops reading, but lets the queued reply be sent without closing the socket.
         conn.set_phase(Phase::Closed);
         return SaslEnd::ClosesLater(refusal.reason);
     }
@@ -135,6 +147,8 @@ fn reply(conn: &Conn, xid: i32, code: Code, token: Option<&[u8]>) {
     });
 }
 
+/// Marks the token as processed, and wakes the connection's task so that it sends the reply and resumes
+/// reading.
 fn end(conn: &Conn) {
     conn.login.under_way.store(false, Ordering::Release);
     conn.wake();
@@ -146,14 +160,17 @@ pub fn note_refusal(shared: &Shared, conn: &Conn, scheme: &str, refusal: &Refusa
     shared.note(&Event::Authenticated { conn, scheme, principal, refused: Some(refusal) });
 }
 
-/// Has the connection's session end with the connection, if the connection opened it.
+/// Marks the connection as rejected if it opened its session, so that the session ends when the connection
+/// closes. A resumed session is not affected.
 pub fn turn_away(conn: &Conn) {
     conn.login.turned_away.store(conn.login.new_session.load(Ordering::Relaxed), Ordering::Release);
 }
 
-/// Whether the connection has authenticated with a required scheme, or none is required.
+/// Returns whether the connection has authenticated with one of the required schemes, or no authentication is
+/// required.
 pub fn is_proven(shared: &Shared, conn: &Conn) -> bool {
     let Some(schemes) = &shared.config.enforcement.schemes else { return true };
+    // This runs for every request, so a positive result is cached.
     if conn.login.proven.load(Ordering::Relaxed) {
         return true;
     }

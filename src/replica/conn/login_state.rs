@@ -1,4 +1,4 @@
-//! The progress of a connection's authentication. [`super::login`] acts on it.
+//! The state of a connection's authentication, which [`super::login`] reads and updates.
 
 use crate::auth::sasl::Login;
 use parking_lot::RwLock;
@@ -7,13 +7,17 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 #[derive(Default)]
 pub struct LoginState {
+    /// Whether a SASL token is being processed.
     pub(super) under_way: AtomicBool,
+    /// Whether the server has sent a SASL challenge.
     pub(super) challenged: AtomicBool,
+    /// Whether the connection is known to have authenticated with a required scheme.
     pub(super) proven: AtomicBool,
     /// Whether the connection opened its session, as opposed to resuming it.
     pub(super) new_session: AtomicBool,
+    /// Whether the session has to end when the connection closes.
     pub(super) turned_away: AtomicBool,
-    /// The number of refusals after which the connection was kept.
+    /// The number of SASL failures that `allowSaslFailedClients` was applied to.
     pub(super) kept: AtomicU32,
     pub(super) login: RwLock<Option<Arc<Login>>>,
 }
@@ -27,7 +31,8 @@ impl LoginState {
         self.login.read().clone()
     }
 
-    /// Whether the server has sent a token, so that the client owes another one or has authenticated.
+    /// Returns whether the server has sent a challenge. If so, the client is either partway through the
+    /// exchange or has finished it.
     pub(super) fn is_challenged(&self) -> bool {
         self.challenged.load(Ordering::Relaxed)
     }

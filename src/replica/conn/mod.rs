@@ -1,11 +1,26 @@
-//! A client's connection, shared by its own task and the core: its session, identities and outgoing bytes.
+//! The state of a client's connection: its session, its identities and its outgoing bytes.
+//!
+//! A [`Conn`] is shared between the connection's task and the core. Both append replies to its outgoing
+//! queue, and the core also appends watch events. The I/O layer takes bytes from the queue and writes them to
+//! the socket.
+//!
+//! # Lock order
+//!
+//! A connection has three locks, which must be taken in this order:
+//!
+//! 1. `queue`, the outgoing bytes
+//! 2. `lazy`, the state that is allocated on demand
+//! 3. `identities`
+//!
+//! For example, a read encodes its reply with `queue` locked and may consult the cached ACL results in
+//! `lazy`. Withholding an event compares `identities` with `lazy` locked. The store and the table of
+//! connections come before all three: see `replica::shared`.
 //!
 //! # Invariants
 //!
 //! * The outgoing queue holds whole frames, in the order in which they must be sent.
-//! * A connection holds at most one session in its life.
-//! * After [`Conn::close_after_flush`] nothing more is queued.
-//! * The lock order is `queue`, `busy`, `identities`.
+//! * A connection has at most one session during its lifetime.
+//! * Nothing more is queued after [`Conn::close_after_flush`].
 
 pub mod accept;
 pub mod login;
@@ -34,58 +49,62 @@ use std::sync::{Arc, OnceLock};
 use verdicts::VerdictCache;
 use withheld::WithheldEvents;
 
-/// How a connection's task learns that bytes wait for it.
+/// Notifies a connection's task that it has work to do.
 pub trait Wake: Send + Sync {
-    /// Outgoing bytes were queued, or the connection is to be closed.
+    /// Called when outgoing bytes have been queued, or the connection has to be closed.
     fn wake(&self);
 
-    /// Like [`Wake::wake`], but the calling thread has time to write to the socket itself.
+    /// Like [`Wake::wake`], but the implementation may use the calling thread to write to the socket.
     fn send(&self) {
         self.wake();
     }
 }
 
-/// The scheme of the identity that passes every ACL.
+/// The scheme of the super user's identity, which passes every ACL check.
 const SUPER: &str = "super";
 
+/// The stage that a connection has reached in its lifetime.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Phase {
-    /// No connect request yet.
+    /// The client has not sent a connect request yet.
     Fresh = 0,
-    /// The connect request is with the node: nothing may be read.
+    /// The node is processing the connect request. No further frames may be read yet.
     Connecting = 1,
-    /// A session is established.
+    /// The connection has a session.
     Established = 2,
-    /// The node has closed it, or its socket is closed.
+    /// The node has closed the connection, or its socket is closed.
     Closed = 3,
 }
 
-/// What a task has to do after it has sent the bytes that it took from the queue.
+/// What the connection's task must do after it has sent the bytes that it took from the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Outgoing {
     /// Close the connection.
     pub close_after: bool,
-    /// Take the next part of a long answer.
+    /// Take more bytes from the queue, because part of a long reply is left.
     pub more: bool,
 }
 
+/// The bytes that are waiting to be sent: first `long`, then `bytes`.
 #[derive(Default)]
 struct Queue {
-    /// Most connections never have one.
+    /// Long replies. They are boxed because most connections never have one.
     long: Option<Box<LongAnswers>>,
-    /// What follows the long answers.
+    /// The frames that follow the long replies, or all frames if there are no long replies.
     bytes: Vec<u8>,
+    /// Whether the connection is to be closed once the queue is empty.
     close: bool,
 }
 
-/// Long answers, each preceded by the frames that were queued before it.
+/// Long replies in pieces, each preceded by the frames that were queued before it.
 #[derive(Default)]
 struct LongAnswers {
     pieces: VecDeque<Bytes>,
-    /// Bytes in `pieces`.
+    /// The total size of `pieces`.
     size: usize,
-    /// Keeps the names in `pieces` available to other clients that list the same parent meanwhile.
+    /// Keeps the list of child names in `pieces` alive, so that other clients that list the same parent in
+    /// the meantime can share it.
     names: Option<Arc<ChildNames>>,
 }
 
@@ -95,7 +114,7 @@ impl LongAnswers {
         self.pieces.push_back(piece);
     }
 
-    /// Moves bytes to the end of `into` until that holds `limit`.
+    /// Moves bytes to the end of `into` until its length reaches `limit` or no pieces are left.
     fn take(&mut self, into: &mut Vec<u8>, limit: usize) {
         while into.len() < limit
             && let Some(mut piece) = self.pieces.pop_front()
@@ -111,19 +130,24 @@ impl LongAnswers {
 }
 
 impl Queue {
-    /// The size that decides whether the connection's next request is read. Pieces may be shared with other connections,
-    /// so they can pause a connection but never exceed its hard limit.
+    /// Returns the size that is used for backpressure.
+    ///
+    /// Long replies count as at most `OUTGOING_HIGH_WATER`, because their pieces may be shared with other
+    /// connections. They can pause reading from the connection, but cannot push it over the hard limit.
     fn len(&self) -> usize {
         self.bytes.len() + self.long.as_ref().map_or(0, |long| long.size.min(OUTGOING_HIGH_WATER))
     }
 
-    /// The last bytes of a connection are never held back: the close that follows them alerts the client at once.
+    /// Returns whether the queued bytes may be sent now. `may_send` checks the lease.
+    ///
+    /// The final bytes of a closing connection are never held back, because the close that follows them
+    /// alerts the client immediately.
     #[inline]
     fn may_leave(&self, may_send: impl FnOnce() -> bool) -> bool {
         self.len() == 0 || self.close || may_send()
     }
 
-    /// Moves the queued bytes to the end of `into`. `limit` applies only to long answers.
+    /// Moves queued bytes to the end of `into`. `limit` applies only to long replies.
     fn take(&mut self, into: &mut Vec<u8>, limit: usize) -> Outgoing {
         if let Some(long) = &mut self.long {
             long.take(into, limit);
@@ -133,6 +157,7 @@ impl Queue {
             self.long = None;
         }
         if into.is_empty() {
+            // Swapping avoids a copy, and gives the queue the caller's buffer to reuse.
             std::mem::swap(into, &mut self.bytes);
         } else {
             into.extend_from_slice(&self.bytes);
@@ -142,21 +167,24 @@ impl Queue {
     }
 }
 
-/// The large requests of a connection that are in flight. Replies come in the order of the requests, so counting them
-/// tells which request has ended.
+/// The sizes of a connection's large requests that are in flight.
+///
+/// Requests are answered in order, so counting the replies is enough to know when each large request has
+/// finished.
 #[derive(Default)]
 struct LargeRequests {
     /// The number of replies since the first of these requests arrived.
     answered: u64,
-    /// For each request, the number of its reply and its size.
+    /// For each large request, the value that `answered` will have after its reply, and its size.
     waiting: VecDeque<(u64, usize)>,
 }
 
-/// State that is allocated only while it is needed, to keep 100,000 idle connections small.
+/// Connection state that is allocated only while it is in use, so that 100,000 idle connections need little
+/// memory.
 #[derive(Default)]
 struct Busy {
     large: LargeRequests,
-    /// The names of the children that the connection is listing, until they are complete.
+    /// The child names for a `getChildren` reply that is still being prepared.
     names: Option<Arc<ChildNames>>,
     withheld: WithheldEvents,
     verdicts: VerdictCache,
@@ -171,16 +199,17 @@ impl Busy {
     }
 }
 
-/// The counters that `cons` reports. Nothing depends on them, so all accesses are relaxed.
+/// The counters that the `cons` command reports. They are only statistics, so all accesses use relaxed
+/// ordering.
 #[derive(Debug, Default)]
 pub struct ConnStats {
     pub received: AtomicU64,
-    /// Events sent.
+    /// The number of watch events sent.
     pub events: AtomicU64,
     pub last_op: AtomicI32,
     pub last_cxid: AtomicI32,
     pub last_zxid: AtomicI64,
-    /// Monotonic ms of the last reply.
+    /// The time of the last reply, in milliseconds on the monotonic clock.
     pub last_response_ms: AtomicU64,
     pub last_latency_ms: AtomicU32,
     pub min_latency_ms: AtomicU32,
@@ -190,12 +219,12 @@ pub struct ConnStats {
 }
 
 impl ConnStats {
-    /// Replies and events sent.
+    /// Returns the number of replies and events sent.
     pub fn sent(&self) -> u64 {
         self.replies.load(Ordering::Relaxed) + self.events.load(Ordering::Relaxed)
     }
 
-    /// Resets the counters for `crst` (`ServerCnxn.resetStats`).
+    /// Resets the counters for the `crst` command, like ZooKeeper's `ServerCnxn.resetStats`.
     pub fn reset(&self) {
         let sums = [&self.received, &self.events, &self.total_latency_ms, &self.replies];
         let latencies = [&self.last_latency_ms, &self.min_latency_ms, &self.max_latency_ms];
@@ -208,37 +237,42 @@ impl ConnStats {
     }
 }
 
-/// One client connection. Shared by its task and the core.
+/// A client connection, shared between its task and the core.
 pub struct Conn {
-    /// Never reused.
+    /// A unique id, which is never reused.
     pub id: ConnId,
     pub peer: SocketAddr,
-    /// Whether it was accepted on `secureClientPort`.
+    /// Whether the connection was accepted on `secureClientPort`.
     pub secure: bool,
-    /// Wall time of the accept, ms since 1970.
+    /// When the connection was accepted, in milliseconds since the Unix epoch.
     pub established_ms: i64,
     pub stats: ConnStats,
     queue: Mutex<Queue>,
-    /// The length of the queue, for readers that must not take its lock.
+    /// A copy of the queue's length that can be read without taking its lock.
     queued: AtomicUsize,
     wake: Arc<dyn Wake>,
     encrypted: AtomicBool,
     phase: AtomicU8,
+    /// Whether the connection is already in a list of connections to wake.
     touched: AtomicBool,
+    /// The number of requests that were passed to the core and are not finished.
     in_flight: AtomicU32,
+    /// Whether a large request is in flight. This lets `end_request` skip the lock in the common case.
     has_large: AtomicBool,
-    /// Whether the last request that went to the core has a long answer.
+    /// Whether the last request that was passed to the core is a read with a long reply.
     long_read: AtomicBool,
-    /// Whether events that it may not read are kept: see [`reconnect`].
+    /// Whether events that the client may not read yet are saved for later: see [`reconnect`].
     is_reconnecting: AtomicBool,
-    /// Units of ACL work on its own thread since it last yielded for them: see [`permissions`].
+    /// The units of work spent on ACL checks on the connection's own thread since it last yielded: see
+    /// [`permissions`].
     acl_work: AtomicU32,
     busy: Mutex<Option<Box<Busy>>>,
+    /// Whether the client's protocol version includes the read-only flag in the connect response.
     read_only_byte: AtomicBool,
     session: OnceLock<Arc<Session>>,
     identities: RwLock<Identities>,
     pub(super) login: LoginState,
-    /// The position of the last audit record that must be on disk before the queued bytes are sent.
+    /// The position of the last audit record that must be on disk before the queued bytes may be sent.
     record: AtomicU64,
 }
 
@@ -249,7 +283,7 @@ impl std::fmt::Debug for Conn {
 }
 
 impl Conn {
-    /// A connection that was just accepted. Its first identity is its address.
+    /// Creates the state for a newly accepted connection. Its only identity is the client's IP address.
     pub fn new(id: ConnId, peer: SocketAddr, secure: bool, now: Now, wake: Arc<dyn Wake>) -> Arc<Conn> {
         Arc::new(Conn {
             id,
@@ -281,7 +315,7 @@ impl Conn {
         })
     }
 
-    /// Whether it uses TLS. With port unification this can differ from [`Conn::secure`].
+    /// Returns whether the connection uses TLS. With port unification, this can differ from [`Conn::secure`].
     pub fn encrypted(&self) -> bool {
         self.encrypted.load(Ordering::Acquire)
     }
@@ -304,7 +338,7 @@ impl Conn {
         self.phase.store(phase as u8, Ordering::Release);
     }
 
-    /// The id of its session, or [`SessionId::NONE`] before it has one.
+    /// Returns the session id, or [`SessionId::NONE`] if the connection has no session yet.
     pub fn session_id(&self) -> SessionId {
         self.session.get().map_or(SessionId::NONE, |s| s.id)
     }
@@ -314,12 +348,13 @@ impl Conn {
     }
 
     pub(super) fn set_session(&self, session: Arc<Session>) {
-        // The phase admits only one connect request, so there is never a second session.
+        // A connect request is accepted only in the `Fresh` phase, so the session cannot already be set.
         let _ = self.session.set(session);
     }
 
-    /// Whether it failed a required authentication after it had opened a new session. The node then ends that session
-    /// on [`Input::Gone`](super::Input::Gone).
+    /// Returns whether the client opened a new session and was then rejected, because it failed the required
+    /// authentication or exceeded its connection limit. The node ends such a session on
+    /// [`Input::Disconnected`](super::Input::Disconnected).
     pub fn is_turned_away(&self) -> bool {
         self.login.is_turned_away()
     }
@@ -328,26 +363,29 @@ impl Conn {
         self.read_only_byte.store(yes, Ordering::Relaxed);
     }
 
-    /// The read-only byte of connect responses, for clients that know it.
+    /// Returns the read-only flag for a connect response, or `None` if the client is too old to expect the
+    /// flag.
     pub(super) fn read_only_byte(&self) -> Option<bool> {
         self.read_only_byte.load(Ordering::Relaxed).then_some(false)
     }
 
-    /// Restarts the timeout of its session.
+    /// Restarts the timeout of the connection's session.
     pub fn touch(&self, now: Instant) {
         if let Some(s) = self.session.get() {
             s.touch(now);
         }
     }
 
-    /// The identities that the client has proven, including its address.
+    /// Returns the client's authenticated identities, including its IP address.
     pub fn identities(&self) -> Identities {
         self.identities.read().clone()
     }
 
-    /// Adds identities, skipping those that it already has.
+    /// Adds identities, skipping any that the connection already has.
     pub fn add_identities(&self, ids: Vec<Id>) {
         let mut held = self.identities.write();
+        // The list is replaced rather than modified. Requests in flight keep the list that they arrived with,
+        // and the ACL cache recognizes a list by its address.
         let mut list: Vec<Id> = held.to_vec();
         for id in ids {
             if !list.contains(&id) {
@@ -357,7 +395,8 @@ impl Conn {
         *held = list.into();
     }
 
-    /// Whether these identities fit the limits for auth packets. Those that it already has take no room.
+    /// Returns whether the identities from an auth packet can be added without exceeding the limits.
+    /// Identities that the connection already has are not counted again.
     pub(super) fn has_room_for(&self, ids: &[Id], max_digests: usize) -> bool {
         let held = self.identities();
         let all = || held.iter().chain(ids.iter().filter(|id| !held.contains(id)));
@@ -366,17 +405,18 @@ impl Conn {
         all().count() <= IDENTITIES && bytes <= IDENTITY_BYTES && digests <= max_digests
     }
 
-    /// The result of a successful SASL exchange.
+    /// Returns the result of the SASL exchange, if it has succeeded.
     pub fn login(&self) -> Option<Arc<Login>> {
         self.login.login()
     }
 
-    /// Whether a SASL token is being processed. The connection must not be read meanwhile.
+    /// Returns whether a SASL token is being processed. No frames may be read from the connection during that
+    /// time.
     pub fn is_logging_in(&self) -> bool {
         self.login.is_under_way()
     }
 
-    /// Grants the super identity temporarily. Returns false if the client has proven it anyway.
+    /// Temporarily grants the super identity. Returns false if the connection already has it.
     pub fn grant_super(&self) -> bool {
         let mut held = self.identities.write();
         if held.iter().any(|id| id.scheme == SUPER) {
@@ -392,7 +432,7 @@ impl Conn {
         *held = held.iter().filter(|id| id.scheme != SUPER).cloned().collect();
     }
 
-    /// The number of its requests that the node has not answered yet.
+    /// Returns the number of this connection's requests that the node has not answered yet.
     pub fn in_flight(&self) -> u32 {
         self.in_flight.load(Ordering::Acquire)
     }
@@ -401,7 +441,8 @@ impl Conn {
         self.long_read.store(long, Ordering::Relaxed);
     }
 
-    /// Whether the core is building a long answer for it. The connection must not be read meanwhile.
+    /// Returns whether the core is building a long reply for this connection. No frames may be read from the
+    /// connection during that time.
     pub fn awaits_long_answer(&self) -> bool {
         self.long_read.load(Ordering::Relaxed) && self.in_flight() > 0
     }
@@ -414,11 +455,13 @@ impl Conn {
     pub(super) fn begin_large(&self, bytes: usize) {
         let mut busy = self.busy.lock();
         let large = &mut busy.get_or_insert_default().large;
+        // The request is the last one in flight, so it is finished after that many further replies.
         large.waiting.push_back((large.answered + u64::from(self.in_flight()), bytes));
         self.has_large.store(true, Ordering::Release);
     }
 
-    /// Records that a request has ended. Returns its size if it was a large one, and otherwise 0.
+    /// Records that the oldest request in flight has finished. Returns its size if it was a large request,
+    /// and 0 otherwise.
     pub(super) fn end_flight(&self) -> usize {
         let left = self.in_flight.fetch_sub(1, Ordering::AcqRel) - 1;
         if self.has_large.load(Ordering::Acquire) { self.end_large(left) } else { 0 }
@@ -429,6 +472,8 @@ impl Conn {
         let Some(large) = held.as_deref_mut().map(|busy| &mut busy.large) else { return 0 };
         large.answered += 1;
         let mut freed = 0;
+        // When no request is left in flight, all sizes are released regardless of the count, so none can be
+        // leaked.
         while let Some(&(answer, bytes)) = large.waiting.front()
             && (left == 0 || answer <= large.answered)
         {
@@ -442,11 +487,13 @@ impl Conn {
         freed
     }
 
-    /// Gives access to the names that the connection is listing.
+    /// Calls `make` with the slot that holds the child names for the connection's current listing.
     pub(super) fn with_names<R>(&self, make: impl FnOnce(&mut Option<Arc<ChildNames>>) -> R) -> R {
         self.with_busy(|busy| make(&mut busy.names))
     }
 
+    /// Calls `change` with the lazy state, which is allocated if necessary and freed again if it is unused
+    /// afterwards.
     fn with_busy<R>(&self, change: impl FnOnce(&mut Busy) -> R) -> R {
         let mut held = self.busy.lock();
         let made = change(held.get_or_insert_default());
@@ -463,7 +510,8 @@ impl Conn {
         }
     }
 
-    /// Appends whole frames to the queue. Returns `None`, without calling `write`, if the connection is closing.
+    /// Calls `write` with the queue locked to append whole frames. If the connection is closing, returns
+    /// `None` without calling `write`.
     pub(super) fn push<R>(&self, write: impl FnOnce(&mut Vec<u8>) -> R) -> Option<R> {
         let mut q = self.open_queue()?;
         let written = write(&mut q.bytes);
@@ -471,10 +519,11 @@ impl Conn {
         Some(written)
     }
 
-    /// Locks the queue unless the connection is closing. A queue above [`OUTGOING_HARD`] closes it here, because its task
-    /// may not get to run before the core has answered all the reads that waited for a write.
+    /// Locks the queue, or returns `None` if the connection is closing.
     fn open_queue(&self) -> Option<MutexGuard<'_, Queue>> {
         let mut q = self.queue.lock();
+        // The hard limit is enforced here rather than by the connection's task, because the core may answer
+        // all the reads that were waiting for a write before that task gets to run.
         if q.bytes.len() > OUTGOING_HARD {
             q.close = true;
             self.set_phase(Phase::Closed);
@@ -482,9 +531,13 @@ impl Conn {
         (!q.close).then_some(q)
     }
 
-    /// Appends one long frame: its head, pieces that others share, and its tail. Ignored as in [`Conn::push`].
+    /// Appends one long frame that consists of `head`, `pieces` and `tail`, and returns its length. The
+    /// pieces are not copied, so other connections can share them. Returns `None` if the connection is
+    /// closing.
     pub(super) fn push_shared(&self, head: &[u8], pieces: Vec<Bytes>, tail: &[u8]) -> Option<usize> {
         let mut q = self.open_queue()?;
+        // Long replies are sent before `bytes`. To keep the order, the frames that are already queued become
+        // a piece together with the head, and only the tail stays in `bytes`.
         q.bytes.extend_from_slice(head);
         let before = Bytes::copy_from_slice(&q.bytes);
         q.bytes.clear();
@@ -498,53 +551,58 @@ impl Conn {
         Some(head.len() + shared + tail.len())
     }
 
-    /// The bytes of long answers that its task has not taken yet.
+    /// Returns the number of bytes of long replies that the connection's task has not taken yet.
     pub(super) fn unsent_pieces(&self) -> usize {
         self.queue.lock().long.as_ref().map_or(0, |long| long.size)
     }
 
-    /// Sends what is queued, then closes.
+    /// Marks the connection to be closed once the queued bytes have been sent. This does not wake its task.
     pub fn close_after_flush(&self) {
         self.queue.lock().close = true;
         self.set_phase(Phase::Closed);
     }
 
-    /// Marks it for a wake-up. Returns false if it was marked already.
+    /// Marks the connection as needing a wake-up. Returns false if it was already marked.
     pub(super) fn mark_touched(&self) -> bool {
+        // Loading first avoids an atomic write when the connection is already marked.
         !self.touched.load(Ordering::Acquire) && !self.touched.swap(true, Ordering::AcqRel)
     }
 
-    /// Wakes its task.
+    /// Wakes the connection's task.
     pub fn wake(&self) {
+        // The mark is cleared first, so that anything queued from now on schedules another wake-up.
         self.touched.store(false, Ordering::Release);
         self.wake.wake();
     }
 
-    /// Sends what is queued on the caller's thread if that is possible at once; otherwise wakes its task.
+    /// Sends the queued bytes on the calling thread if that is possible without waiting, and otherwise wakes
+    /// the connection's task.
     pub fn send(&self) {
         self.touched.store(false, Ordering::Release);
         self.wake.send();
     }
 
-    /// Appends all queued bytes to `into`, and reuses the capacity of `into` if it is empty.
+    /// Moves all queued bytes to the end of `into`. If `into` is empty, the queue reuses its allocation.
     pub fn take_outgoing(&self, into: &mut Vec<u8>) -> Outgoing {
         self.take(&mut self.queue.lock(), into, usize::MAX)
     }
 
-    /// As [`Conn::take_outgoing`], but of a long answer only the next portion, and nothing if `may_send` says no. That is
-    /// asked under the queue's lock, so its answer holds for all bytes that are taken.
+    /// Like [`Conn::take_outgoing`], but takes only the next chunk of a long reply. Returns `None` and takes
+    /// nothing if `may_send` returns false.
+    ///
+    /// `may_send` is called with the queue locked, so its result applies to all the bytes that are taken.
     pub fn take_portion(&self, into: &mut Vec<u8>, may_send: impl FnOnce() -> bool) -> Option<Outgoing> {
         let mut q = self.queue.lock();
         q.may_leave(may_send).then(|| self.take(&mut q, into, OUTGOING_PORTION))
     }
 
-    /// Holds back the queue until the audit records up to `place` are on disk.
+    /// Holds back the queued bytes until the audit records up to the position `place` are on disk.
     pub fn wait_for_record(&self, place: u64) {
         self.record.fetch_max(place, Ordering::AcqRel);
     }
 
-    /// Like [`Conn::take_portion`], but takes nothing unless the audit records that the queue waits for are at or before
-    /// `safe`. A record is registered before its reply is queued, so checking under the queue's lock cannot miss one.
+    /// Like [`Conn::take_chunk`], but takes nothing while the queue is waiting for an audit record after
+    /// `safe`, the position up to which the audit trail is on disk.
     pub fn take_if_recorded(
         &self,
         safe: u64,
@@ -552,11 +610,14 @@ impl Conn {
         may_send: impl FnOnce() -> bool,
     ) -> Option<Outgoing> {
         let mut q = self.queue.lock();
+        // A record's position is stored before its reply is queued. Reading the position with the queue
+        // locked therefore covers every reply in the queue.
         let is_recorded = self.record.load(Ordering::Acquire) <= safe;
         (is_recorded && q.may_leave(may_send)).then(|| self.take(&mut q, into, OUTGOING_PORTION))
     }
 
-    /// Gives the queue an empty buffer with capacity, unless it has one, so that the next answers need no allocation.
+    /// Gives the empty `buffer` to the queue if the queue has no allocation of its own, so that the next
+    /// replies do not have to allocate.
     pub fn lend(&self, buffer: &mut Vec<u8>) {
         let mut q = self.queue.lock();
         if q.bytes.capacity() == 0 {
@@ -564,12 +625,13 @@ impl Conn {
         }
     }
 
-    /// Queued bytes.
+    /// Returns the number of queued bytes, without locking the queue. Long replies count as at most
+    /// `OUTGOING_HIGH_WATER`.
     pub fn outgoing_len(&self) -> usize {
         self.queued.load(Ordering::Relaxed)
     }
 
-    /// Counts a reply in the statistics of `cons`.
+    /// Adds a reply to the statistics that `cons` reports.
     pub(super) fn book_reply(&self, op: OpCode, xid: i32, zxid: Zxid, received: Instant, now: Instant) {
         let s = &self.stats;
         let latency = u32::try_from(now.since(received).as_millis()).unwrap_or(u32::MAX);
@@ -578,7 +640,8 @@ impl Conn {
         s.last_zxid.store(zxid.0, Ordering::Relaxed);
         s.last_response_ms.store(now.millis(), Ordering::Relaxed);
         s.last_latency_ms.store(latency, Ordering::Relaxed);
-        // Loading first avoids a locked instruction in the usual case that nothing changes.
+        // The minimum and maximum rarely change, so loading them first usually avoids an atomic
+        // read-modify-write.
         if s.replies.fetch_add(1, Ordering::Relaxed) == 0 {
             s.min_latency_ms.store(latency, Ordering::Relaxed);
         } else if latency < s.min_latency_ms.load(Ordering::Relaxed) {
@@ -599,7 +662,7 @@ impl Conn {
     }
 }
 
-/// Frees the state if none of it is in use.
+/// Frees the lazy state if no part of it is in use.
 fn release(held: &mut Option<Box<Busy>>) {
     if held.as_deref().is_some_and(Busy::is_unused) {
         *held = None;

@@ -1,9 +1,14 @@
-//! The permission checks of a connection's reads and notifications.
+//! The permission checks for a connection's reads and notifications.
 //!
-//! A check goes through the whole ACL, and a request of a few bytes can ask for one. Two things keep a client from
-//! multiplying that cost at the expense of others. The connection caches its last verdicts on long lists, which makes
-//! repeated checks free. And it counts the work of the checks on its own thread, so that its task yields in time when the
-//! lists differ. The core counts its checks in the budget of a step.
+//! A check may scan a whole ACL, so a very small request can be expensive. Two mechanisms keep this cost from
+//! delaying other clients:
+//!
+//! * Each connection caches its most recent results for long ACLs, so repeating a check costs nothing.
+//! * Each connection counts the work of the checks that run on its own thread, and its task yields when it
+//!   has used up its budget. This covers requests for many different ACLs, which the cache does not help
+//!   with.
+//!
+//! Checks that run on the core are charged to the budget of the current step instead.
 
 use super::verdicts::VerdictCache;
 use super::{Conn, release};
@@ -13,8 +18,10 @@ use crate::tree::AclList;
 use std::sync::atomic::Ordering;
 
 impl Conn {
-    /// Checks whether `list` gives `identities` one of the bits of `perms`. The identities are the connection's current
-    /// ones, or those that it had when a request arrived. A cached verdict has the cost 0.
+    /// Checks whether `list` grants `identities` at least one of the permission bits in `perms`.
+    ///
+    /// `identities` are either the connection's current identities or those that it had when the request
+    /// arrived. A cached result has the cost 0.
     #[inline]
     pub(in crate::replica) fn check_acl(
         &self,
@@ -24,6 +31,7 @@ impl Conn {
         perms: i32,
     ) -> CheckOutcome {
         let check = || CheckOutcome::of(list, perms, Caller { providers, identities });
+        // These checks are cheap, so they are not worth a lock and a cache entry.
         if list.len() < ACL_CACHED_FROM_ENTRIES || providers.skip_acl {
             return check();
         }
@@ -31,12 +39,13 @@ impl Conn {
         if let Some(is_allowed) = cached {
             return CheckOutcome { is_allowed, cost: 0 };
         }
+        // The scan runs without the lock, because another thread may need the lazy state in the meantime.
         let outcome = check();
         self.with_busy(|busy| busy.verdicts.insert(list, perms, identities, outcome.is_allowed));
         outcome
     }
 
-    /// Frees the cached verdicts.
+    /// Frees the cached results of ACL checks.
     pub(super) fn forget_verdicts(&self) {
         let mut held = self.busy.lock();
         if let Some(busy) = held.as_deref_mut() {
@@ -45,18 +54,18 @@ impl Conn {
         }
     }
 
-    /// Counts the cost of checks that were made on the connection's thread.
+    /// Adds the cost of ACL checks that ran on the connection's own thread.
     #[inline]
     pub(in crate::replica) fn charge_acl_work(&self, cost: u64) {
         if cost > 0 {
-            // More than the whole budget makes no difference, and could overflow the counter.
+            // Any cost above the whole budget has the same effect, and could overflow the counter.
             let cost = cost.min(u64::from(ACL_WORK_BEFORE_YIELD)) as u32;
             self.acl_work.fetch_add(cost, Ordering::Relaxed);
         }
     }
 
-    /// Returns true, and starts a new budget, if the connection has spent its budget of ACL work. The caller must then
-    /// let other connections run before it passes on the next request.
+    /// If the connection has spent its budget for ACL checks, resets the budget and returns true. The caller
+    /// must then let other connections run before it handles this connection's next request.
     #[inline]
     pub fn renew_spent_acl_budget(&self) -> bool {
         let is_spent = self.acl_work.load(Ordering::Relaxed) >= ACL_WORK_BEFORE_YIELD;

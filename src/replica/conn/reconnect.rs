@@ -1,12 +1,14 @@
-//! Notifications that a reconnecting client may not read yet, because it has not authenticated again.
+//! Saves the notifications that a reconnecting client may not read yet because it has not authenticated
+//! again.
 //!
-//! Some clients send `setWatches` before their SASL exchange or their auth packets. An event for a protected znode is
-//! then withheld and uses up its watch, and the client would wait for it for ever. So from `setWatches` until the client
-//! has finished authenticating, withheld events are kept with the ACL that denied them. Each is sent as soon as the
-//! connection gains an identity that this ACL allows.
+//! Some clients send `setWatches` before their SASL exchange or their auth packets. An event for a protected
+//! znode then fails the permission check but still consumes the watch, so the client would wait for that
+//! event forever. To prevent this, the connection saves the events that are withheld between `setWatches` and
+//! the end of authentication, each with the ACL that denied it. A saved event is sent as soon as the
+//! connection gains an identity that its ACL allows.
 //!
-//! A client may use both SASL and auth packets, in either order. So authentication counts as finished only when it sends
-//! an ordinary request outside a SASL exchange.
+//! A client may use both SASL and auth packets, in either order. Authentication therefore counts as finished
+//! only when the client sends an ordinary request outside a SASL exchange.
 
 use super::Conn;
 use super::withheld::WithheldEvents;
@@ -20,7 +22,8 @@ use crate::types::Id;
 use std::sync::atomic::Ordering;
 
 impl Conn {
-    /// Begins or ends the period in which withheld events are kept. Called for every request but auth packets and SASL.
+    /// Starts or ends the period in which withheld events are saved. This is called for every request except
+    /// auth packets and SASL tokens.
     #[inline]
     pub(super) fn track_reconnect(&self, op: Option<OpCode>) {
         match op {
@@ -28,6 +31,8 @@ impl Conn {
                 self.is_reconnecting.store(true, Ordering::Release);
             }
             _ if self.is_reconnecting.load(Ordering::Relaxed) && self.has_authenticated(op) => {
+                // The flag is cleared under the same lock that `withhold` takes, so no event can be saved
+                // after the list has been emptied.
                 self.with_busy(|busy| {
                     self.is_reconnecting.store(false, Ordering::Release);
                     busy.withheld = WithheldEvents::default();
@@ -39,18 +44,20 @@ impl Conn {
 
     /// Whether a request with this op code shows that the client has finished authenticating.
     fn has_authenticated(&self, op: Option<OpCode>) -> bool {
-        // A client that waits for its KDC may send a ping before its first token.
+        // A client that is waiting for its KDC may send a ping before its first token, so a ping does not
+        // count.
         self.login().is_some() || (op != Some(OpCode::Ping) && !self.login.is_challenged())
     }
 
-    /// Whether the connection may read the znode of an event. Adds the cost of the check to `work`.
+    /// Returns whether the connection may read the znode that an event refers to, and adds the cost of the
+    /// check to `work`. A denied event is saved if the client is reconnecting.
     pub(in crate::replica) fn may_be_notified(
         &self,
         shared: &Shared,
         event: &Change<'_>,
         work: &mut usize,
     ) -> bool {
-        // This repeats only if the connection authenticates at the same moment.
+        // The loop repeats only if another thread changes the connection's identities during the check.
         loop {
             let identities = self.identities();
             let outcome =
@@ -65,16 +72,21 @@ impl Conn {
         }
     }
 
-    /// Takes an event that the connection's identities do not allow, and keeps it if the client is reconnecting.
+    /// Handles an event that the identities `checked` were denied, and saves it if the client is
+    /// reconnecting.
     ///
-    /// `checked` are the identities that were denied. If the connection has gained others since, it is too late to keep
-    /// the event: this returns false, and the caller has to check again.
+    /// Returns false if the connection's identities have changed since the check. `authenticate` may then
+    /// already have gone through the saved events, so saving this one could lose it. The caller must repeat
+    /// the check instead.
     #[must_use]
     fn withhold(&self, event: &Change<'_>, checked: &[Id]) -> bool {
+        // Every change allocates a new list of identities, so comparing addresses is enough.
         let is_current = || std::ptr::eq(&*self.identities(), checked);
         if !self.is_reconnecting.load(Ordering::Acquire) {
             return is_current();
         }
+        // `authenticate` adds identities first, and then takes the saved events under this lock. Either it
+        // finds this event, or the comparison below sees the new identities.
         self.with_busy(|busy| {
             let is_current = is_current();
             if is_current && self.is_reconnecting.load(Ordering::Acquire) {
@@ -84,9 +96,10 @@ impl Conn {
         })
     }
 
-    /// Adds identities that the client has proven, and queues the withheld events that they allow.
+    /// Adds identities that the client has authenticated as, and queues the saved events that they allow.
     pub(super) fn authenticate(&self, shared: &Shared, ids: Vec<Id>) {
-        // Holding the queue keeps newer events from overtaking the withheld ones.
+        // The queue is locked before the identities change. Otherwise the core could queue a newer event,
+        // allowed by the new identities, ahead of the saved ones.
         let queue = self.open_queue();
         let before = self.identities().len();
         self.add_identities(ids);

@@ -1,7 +1,8 @@
-//! The bounded cache of a connection's verdicts on long ACLs: see [`super::permissions`].
+//! A bounded cache of the results of a connection's checks against long ACLs. See [`super::permissions`].
 //!
-//! Lists and sets of identities are immutable: a change allocates a new one. So the cache recognizes both by their
-//! addresses and needs no invalidation. It holds a reference to each, which keeps the address from being reused.
+//! ACLs and lists of identities are immutable: every change allocates a new one. The cache can therefore
+//! identify both by their addresses, and never has to be invalidated. It holds a reference to each, which
+//! prevents the address from being reused.
 
 use crate::auth::Identities;
 use crate::limits::ACL_CACHED_VERDICTS;
@@ -11,14 +12,14 @@ use std::sync::{Arc, Weak};
 
 #[derive(Default)]
 pub(super) struct VerdictCache {
-    /// The identities that all verdicts are for.
+    /// The identities that all cached results apply to.
     identities: Option<Identities>,
-    /// Oldest first.
+    /// The cached results, oldest first.
     verdicts: Vec<CachedVerdict>,
 }
 
 struct CachedVerdict {
-    /// Weak, so that the ids of a list are freed with the last znode that has it.
+    /// The reference is weak so that the ACL's strings are freed when the last znode that uses it is deleted.
     list: Weak<[Acl]>,
     perms: i32,
     is_allowed: bool,
@@ -39,7 +40,8 @@ impl VerdictCache {
             .map(|cached| cached.is_allowed)
     }
 
-    /// Adds a verdict. Drops those for other identities or for deleted lists, and the oldest if the cache is full.
+    /// Adds a result. Results for other identities or for ACLs that no longer exist are removed first, and
+    /// then the oldest result if the cache is still full.
     pub fn insert(&mut self, list: &AclList, perms: i32, identities: &Identities, is_allowed: bool) {
         if !self.is_for(identities) {
             self.identities = Some(identities.clone());

@@ -1,4 +1,5 @@
-//! The bounded list of events that are kept for a client until it has authenticated: see [`super::reconnect`].
+//! A bounded list of the events that are saved for a client until it has authenticated. See
+//! [`super::reconnect`].
 
 use crate::limits::WITHHELD_EVENTS_BYTES;
 use crate::tree::Change;
@@ -6,7 +7,8 @@ use crate::tree::Change;
 #[derive(Default)]
 pub(super) struct WithheldEvents {
     events: Vec<Change<'static>>,
-    /// Includes each event's ACL although that is shared, which bounds the cost of checking all events again.
+    /// The total size of the events saved so far. It includes each event's ACL even though ACLs are shared,
+    /// so the limit also bounds the cost of checking all events again.
     bytes: usize,
 }
 
@@ -15,8 +17,9 @@ impl WithheldEvents {
         self.events.is_empty()
     }
 
+    /// Saves an event, or drops it if the list is full.
     pub fn keep(&mut self, event: &Change<'_>) {
-        // Looking at a long ACL is itself a cost, so a full list does not do it.
+        // The limit is checked first, because computing the size of a long ACL is itself expensive.
         if self.bytes < WITHHELD_EVENTS_BYTES {
             let acl: usize = event.acl.iter().map(|entry| size_of_val(entry) + entry.id.id.len()).sum();
             self.bytes += size_of::<Change<'_>>() + event.path.len() + acl;

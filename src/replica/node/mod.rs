@@ -1,11 +1,24 @@
-//! The node owns the parts of the state machine, routes each input to one of them, and schedules their unfinished work.
+//! The [`Node`] owns the components of the state machine, routes each input to one of them, and schedules
+//! their unfinished work.
+//!
+//! # Request ordering
+//!
+//! Inputs are routed in the order in which they arrive. While a long request is being admitted, later inputs
+//! wait in the admitter's queue. Where a request goes next depends on the role:
+//!
+//! * A leader or a standalone server admits a write and appends its transaction to the applier's pipeline.
+//!   Requests that need no transaction enter the same pipeline, which keeps all replies in order.
+//! * A learner forwards writes and syncs to its leader. It keeps the requests in flight in one queue per
+//!   session, so that sessions do not wait for each other.
+//! * A member that holds its connections through an election saves their requests until it has a new role.
 //!
 //! # Invariants
 //!
-//! * Within a role the committed zxid only grows. On a standalone server it needs a [`Durable`] from the local disk. In
-//!   an ensemble it comes from the leader, which has counted the acknowledgements of a quorum.
-//! * No input causes more than a bounded step of work. What is left over makes [`Node::poll_timeout`] due at once, and
-//!   [`Node::handle_timeout`] continues it.
+//! * Within one role, the committed zxid never decreases. On a standalone server, advancing it requires a
+//!   [`Durable`] from the local disk. In an ensemble it comes from the leader, which has counted the
+//!   acknowledgements of a quorum.
+//! * Each input causes at most one bounded step of work. If work is left, [`Node::poll_timeout`] returns a
+//!   deadline that has already passed, and [`Node::handle_timeout`] continues the work.
 
 mod ensemble;
 mod hold;
@@ -53,15 +66,16 @@ pub struct Node {
     meter: WorkMeter,
     wakeups: Wakeups,
     storage: StorageState,
-    /// The order in which the tasks that propose get the next zxid.
+    /// The order in which the tasks that propose transactions get to use the next zxid.
     proposers: Rotation<3>,
     /// How long each session had been silent when this node last stopped leading.
     silence: Option<Silence>,
-    /// Set between two roles while clients stay connected.
+    /// Set while clients stay connected between two roles.
     hold: Option<Hold>,
 }
 
-/// A node taken apart for one input, so that its parts can call each other.
+/// Separate mutable borrows of a node's components, so that they can call each other while an input is
+/// handled.
 struct Parts<'a> {
     cx: Context<'a>,
     admitter: &'a mut Admitter,
@@ -82,15 +96,17 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// A standalone node that continues from the recovered state. Every session gets a full timeout, and ephemerals
-    /// without a session are deleted, as ZooKeeper does at its start.
+    /// Creates a standalone node from the recovered state. As in ZooKeeper, every session starts with a full
+    /// timeout, and ephemerals whose session no longer exists are deleted.
     pub fn new(config: ReplicaConfig, recovered: Recovered, now: Now, observer: Arc<dyn Observe>) -> Node {
         let (store, tracker) = prepare_standalone(&config, recovered, now);
         Node::with_role(Shared::new(config, store, tracker, observer, false), RoleState::Standalone, now)
     }
 
-    /// A member of an ensemble, which serves no client until it has a role. The recovered state is left unchanged,
-    /// because only transactions may change what all members share.
+    /// Creates a member of an ensemble, which serves no clients until it has a role.
+    ///
+    /// Unlike [`Node::new`], this leaves the recovered state unchanged, because only transactions may change
+    /// the state that all members share.
     pub fn member(config: ReplicaConfig, recovered: Recovered, now: Now, observer: Arc<dyn Observe>) -> Node {
         let store = Store { tree: recovered.tree, sessions: recovered.sessions };
         let tracker = Tracker::new(config.tick, now.mono);
@@ -137,7 +153,7 @@ impl Node {
         }
     }
 
-    /// The state that the connection threads share with the node.
+    /// Returns the state that the connection threads share with the node.
     pub fn shared(&self) -> Arc<Shared> {
         self.shared.clone()
     }
@@ -147,14 +163,14 @@ impl Node {
         self.shared.note(event);
     }
 
-    /// Takes one input. Afterwards the I/O layer drains [`Node::take_appends`] and [`Node::take_dirty_conns`],
-    /// and on a learner [`Node::take_to_leader`].
+    /// Handles one input. Afterwards the I/O layer must call [`Node::take_appends`] and
+    /// [`Node::take_dirty_conns`], and on a learner also [`Node::take_to_leader`].
     pub fn handle(&mut self, input: Input, now: Now) {
         self.parts(now).submit(Deferred::Client(input));
     }
 
-    /// Everything up to here is durable on this server. That commits it on a standalone server; a member commits only
-    /// through [`Node::handle_committed`].
+    /// Notifies the node that its log is durable up to `upto`. On a standalone server this commits those
+    /// transactions. A member of an ensemble commits only through [`Node::handle_committed`].
     pub fn handle_durable(&mut self, upto: &Durable<Zxid>, now: Now) {
         if self.role.is_standalone() {
             self.commit(*upto.get(), now);
@@ -166,28 +182,29 @@ impl Node {
         applier.commit(&mut cx, upto);
     }
 
+    /// Notifies the node of the condition of the disk, which determines whether writes are admitted.
     pub fn handle_storage(&mut self, state: StorageState) {
         self.storage = state;
     }
 
-    /// Drops a request that has waited too long for the node. Its connection is closed, because a client that pipelines
-    /// requests must not get later replies without this one.
+    /// Drops a request that has waited too long for the node. Its connection is closed, because a client that
+    /// pipelines requests must not receive later replies when this one is missing.
     pub fn abandon(&mut self, request: Request) {
         self.wakeups.drop_conn(&self.shared, &request.conn, "its request waited too long and was dropped");
         self.wakeups.finish_flight(&self.shared, &request.conn);
     }
 
-    /// Appends the log entries that were made since the last call to `into`.
+    /// Moves the log entries that were created since the last call to the end of `into`.
     pub fn take_appends(&mut self, into: &mut Vec<Proposal>) {
         self.proposer.take_appends(into);
     }
 
-    /// Appends the connections that have to be woken to `into`, each once.
+    /// Moves the connections that need to be woken to the end of `into`. Each connection appears once.
     pub fn take_dirty_conns(&mut self, into: &mut Vec<Arc<Conn>>) {
         self.wakeups.take(into);
     }
 
-    /// The last transaction that this node or its leader has proposed.
+    /// Returns the zxid of the last transaction that this node or its leader has proposed.
     pub fn last_proposed(&self) -> Zxid {
         self.proposer.last()
     }
@@ -196,33 +213,37 @@ impl Node {
         self.applier.committed()
     }
 
-    /// Whether the tree shows this committed transaction.
+    /// Returns whether the tree contains the transaction `zxid`, which must be committed.
     pub fn has_applied(&self, zxid: Zxid) -> bool {
+        // An applier that is not behind has applied every commit, so there is no need to lock the store. The
+        // exception is a member that holds its connections, because it may postpone commits.
         (!self.is_behind() && !self.is_holding()) || self.shared.store().tree.last_zxid() >= zxid
     }
 
-    /// The evidence, if the tree differs from the ensemble's. The node then serves no client. Its owner saves the
-    /// evidence and fetches a snapshot from the leader; [`Node::replace`] ends this state.
+    /// Returns the evidence if the tree has diverged from the ensemble's.
+    ///
+    /// The node then serves no clients. The caller is expected to save the evidence, fetch a snapshot from
+    /// the leader, and pass it to [`Node::replace`].
     pub fn divergence(&self) -> Option<&Divergence> {
         self.applier.divergence()
     }
 
-    /// The number of change records that admission holds in memory.
+    /// Returns the number of change records that admission holds in memory.
     pub fn outstanding_changes(&self) -> usize {
         self.proposer.outstanding().records()
     }
 
-    /// The units of work done since the start. Equal inputs give equal numbers.
+    /// Returns the units of work done since the node started. The same inputs always give the same result.
     pub fn work_done(&self) -> u64 {
         self.meter.done()
     }
 
-    /// The number of transactions that are proposed and not yet applied.
+    /// Returns the number of transactions that are proposed but not yet applied.
     pub fn under_way(&self) -> usize {
         self.applier.pipeline().transactions()
     }
 
-    /// The number of requests and transactions that the node has taken and not finished.
+    /// Returns the number of requests and transactions that the node has received but not finished.
     pub fn in_process(&self) -> usize {
         self.admitter.inputs()
             + self.applier.pipeline().len()
@@ -233,9 +254,10 @@ impl Node {
 }
 
 impl Parts<'_> {
-    /// Handles an input now if it is its turn, and otherwise queues it.
+    /// Routes an input immediately if possible, and otherwise queues it for `Task::Admission`.
     #[inline]
     fn submit(&mut self, input: Deferred) {
+        // Once one input has to wait, all later ones wait too, so that none overtakes another.
         if self.admitter.may_admit_at_once(&self.cx) {
             self.route(input);
         } else {
@@ -252,6 +274,8 @@ impl Parts<'_> {
                 connect::connect(cx, admitter, applier, conn, &request);
             }
             Deferred::Client(Input::Gone { conn }) => {
+                // A session ends with its connection only if the client had just opened it and was then
+                // rejected.
                 if let Some(id) = session::connection_closed(cx, &conn) {
                     self.end_session(id, SessionEnd::Unauthenticated);
                 }
@@ -269,6 +293,8 @@ impl Parts<'_> {
     #[inline]
     fn route_request(&mut self, request: Request) {
         let Parts { cx, admitter, applier, hold, .. } = self;
+        // During an election the request is saved. It is submitted later, after the requests that were in
+        // flight when the role ended.
         if let Some(hold) = hold
             && request.conn.phase() != Phase::Closed
         {
@@ -276,24 +302,30 @@ impl Parts<'_> {
         }
         match cx.role {
             RoleState::Standalone => admitter.request(cx, applier, request),
-            // The connection was closed with an earlier role, or because its session moved. The client may have sent newer
-            // requests to another server since, and this one must not be applied after them.
+            // The connection was closed when an earlier role ended, or because its session moved. The client
+            // may have sent newer requests to another server since then, and this request must not be applied
+            // after those.
             _ if request.conn.phase() == Phase::Closed => cx.finish_flight(&request.conn),
             RoleState::Leading(_) => admitter.request(cx, applier, request),
             RoleState::Learning(learner) => {
                 let session = request.conn.session_id();
+                // Writes and syncs are forwarded to the leader. `route` returns the requests that this server
+                // answers itself.
                 if let Some(entry) = learner.route(cx.shared, cx.storage, request, cx.now.mono) {
                     applier.answer_in_session(cx, session, entry);
                 }
             }
             RoleState::ReadOnly => applier.answer_in_order(cx, read_only_entry(request)),
+            // The connection was closed when the last role ended, so the request is dropped.
             RoleState::Looking => cx.finish_flight(&request.conn),
         }
     }
 
-    /// Ends a session without a request of its client.
+    /// Ends a session on the server's own initiative, rather than at the request of its client.
     fn end_session(&mut self, id: SessionId, cause: SessionEnd) {
         self.cx.shared.note(&Event::Ending { id, cause, silent_since: None });
+        // A local session needs no transaction. A global one is closed by a transaction, which only a leader
+        // or a standalone server can propose.
         if local::end(&mut self.cx, id) {
             return;
         }
@@ -305,7 +337,8 @@ impl Parts<'_> {
     }
 }
 
-/// Deletes the ephemerals without a session, and gives every session a full timeout.
+/// Prepares the recovered state for a standalone server: deletes the ephemerals whose session no longer
+/// exists, and gives every session a full timeout.
 fn prepare_standalone(config: &ReplicaConfig, recovered: Recovered, now: Now) -> (Store, Tracker) {
     let mut store = Store { tree: recovered.tree, sessions: recovered.sessions };
     for orphan in store.orphans() {
@@ -318,11 +351,13 @@ fn prepare_standalone(config: &ReplicaConfig, recovered: Recovered, now: Now) ->
     (store, tracker)
 }
 
-/// Refuses whatever would need the ensemble (`ReadOnlyRequestProcessor`).
+/// Returns the pipeline entry for a request in read-only mode. Like ZooKeeper's `ReadOnlyRequestProcessor`,
+/// it refuses every request that would need the ensemble.
 fn read_only_entry(request: Request) -> Entry {
     match (request.op, request.refusal) {
         (None, _) => Entry::Refused(request, Code::Unimplemented),
         (Some(_), Some(code)) => Entry::Refused(request, code),
+        // Closing a local session involves only this server.
         (Some(OpCode::CloseSession), None) if request.has_local_session() => Entry::Read(request),
         (Some(op), None) if op.is_ordered() => Entry::Refused(request, Code::NotReadOnly),
         (Some(_), None) => Entry::Read(request),

@@ -1,4 +1,4 @@
-//! Tests of the parent module.
+//! Tests of how a `reconfig` request is checked and turned into the next configuration.
 
 use super::*;
 use crate::os::clock::worked;
@@ -104,7 +104,7 @@ fn a_quorum_of_the_new_configuration_has_to_be_in_step() {
     assert_eq!(made(&standing, &steps(&join(4, 5), "")), Err(Code::NewConfigNoQuorum));
     standing.synced.insert(ServerId(4));
     assert!(made(&standing, &steps(&join(4, 5), "")).is_ok());
-    // The leader itself counts only where it votes.
+    // The leader counts towards the quorum only if it is a voter in the new configuration.
     assert!(made(&standing, &steps("server.4=x:1:2;5", "1,3")).is_ok());
     assert_eq!(made(&standing, &steps("server.5=x:1:2;5", "1,3")), Err(Code::NewConfigNoQuorum));
 }
@@ -113,7 +113,7 @@ fn a_quorum_of_the_new_configuration_has_to_be_in_step() {
 fn loopback_and_wildcard_addresses_may_be_shared() {
     let local = standing("server.1=127.0.0.1:1:2;3\nserver.2=localhost:1:2;3\nserver.3=[::1]:1:2;3");
     assert!(made(&local, &steps("server.4=127.0.0.1:1:2;0.0.0.0:3", "")).is_ok());
-    // A member may be given again, at its own address.
+    // An existing member may be listed again with its own address.
     assert!(made(&three(), &steps("server.2=b:1:9;5", "")).is_ok());
     assert_eq!(made(&three(), &steps("server.4=B:7:1;5", "")), Err(Code::BadArguments));
 }
