@@ -1,20 +1,20 @@
-//! Credentials of systemd (`LoadCredential=`): paths that begin with `${CREDENTIALS_DIRECTORY}/`, in zoo.cfg, in flags
-//! and in the JAAS file.
+//! Support for systemd credentials (`LoadCredential=`).
 //!
-//! # Invariants
-//!
-//! * Only the whole prefix is replaced: no other variable of the environment reaches the configuration.
-//! * A path that cannot be resolved is an error with its place, never a file of that literal name.
+//! A path in zoo.cfg or in a JVM flag may begin with `${CREDENTIALS_DIRECTORY}/`, which is replaced with the
+//! directory that systemd provides. The JAAS file can use the same variable. Only this exact prefix is
+//! expanded, so a value cannot refer to any other environment variable. If the variable is not set, the
+//! setting is reported as an error instead of being treated as a literal file name.
 
 use super::finding::Findings;
 use super::sources::{Collected, Request};
 
-/// The variable in which systemd names the directory.
+/// The environment variable in which systemd passes the credentials directory.
 pub const VARIABLE: &str = "CREDENTIALS_DIRECTORY";
 
 const PREFIX: &str = "${CREDENTIALS_DIRECTORY}/";
 
-/// Resolves the paths among the settings.
+/// Expands the credentials prefix in every collected setting, and records the directory for later use by the
+/// JAAS parser.
 pub fn resolve(collected: &mut Collected, request: &Request, findings: &mut Findings) {
     let directory = request.environment.get(VARIABLE).filter(|directory| !directory.is_empty());
     collected.credentials = directory.cloned();
@@ -23,8 +23,8 @@ pub fn resolve(collected: &mut Collected, request: &Request, findings: &mut Find
         match directory {
             Some(directory) => raw.text = format!("{}/{name}", directory.trim_end_matches('/')),
             None => {
-                let what = format!("there is no {VARIABLE} in the environment");
-                let cure = "start the server by systemd with LoadCredential= in its unit, or write a path";
+                let what = format!("the path uses {VARIABLE}, but that environment variable is not set");
+                let cure = "start the server from a systemd unit that has LoadCredential=, or use a plain path";
                 findings.error(&raw.place, raw.name.text(), what, cure);
             }
         }

@@ -1,15 +1,12 @@
-//! The key table as text, for `oxkeeper keys`, and as Markdown for the docs.
+//! Renders the key table as plain text for `oxkeeper keys`, and as Markdown for `docs/configuration.md`.
 //!
-//! # Invariants
-//!
-//! * Everything said stands in the table; the committed `docs/configuration.md` is what
-//!   [`markdown`] returns, which a test checks.
+//! A test checks that the committed page equals the output of [`markdown`].
 
 use std::fmt::Write as _;
 
 use super::keys::{Area, Key, Kind, Status, all};
 
-/// How a value of this kind looks, in a word or two.
+/// Returns a short description of the values that a key of this kind accepts.
 fn kind_word(kind: Kind) -> String {
     match kind {
         Kind::Bool => "true or false".to_owned(),
@@ -18,12 +15,12 @@ fn kind_word(kind: Kind) -> String {
             match (least, max) {
                 (l, m) if l == m => format!("{l}"),
                 (l, 65_535) if l >= 0 => format!("{l} to 65535"),
-                (l, _) if l > i64::from(i32::MIN) => format!("number from {l}"),
-                _ => "number".to_owned(),
+                (l, _) if l > i64::from(i32::MIN) => format!("integer, at least {l}"),
+                _ => "integer".to_owned(),
             }
         }
-        Kind::Float(min, max) if min < 0.0 => format!("fraction up to {max}"),
-        Kind::Float(min, max) => format!("fraction from {min} to {max}"),
+        Kind::Float(min, max) if min < 0.0 => format!("decimal, at most {max}"),
+        Kind::Float(min, max) => format!("decimal from {min} to {max}"),
         Kind::Word { of, .. } => {
             let words: Vec<&str> = of.iter().filter(|w| !w.is_empty()).copied().collect();
             words.join(", ")
@@ -41,7 +38,8 @@ fn kind_word(kind: Kind) -> String {
     }
 }
 
-/// A default as people read it: short class names, nothing for "unset".
+/// Returns the default for display. Java class names lose their package, and a key without a default yields
+/// an empty string.
 fn default_words(key: &Key) -> &str {
     let words = key.default.strip_prefix("= ").unwrap_or(key.default);
     match key.kind {
@@ -50,8 +48,8 @@ fn default_words(key: &Key) -> &str {
     }
 }
 
-/// The name a key goes by (zoo.cfg key, property or variable) and what is irregular about
-/// its property.
+/// Returns the display name of a key (its zoo.cfg key, system property or environment variable), and a remark
+/// if the key has no system property or one that is not named `zookeeper.<key>`.
 fn names(key: &Key) -> (String, Option<String>) {
     if let Some(variable) = key.property.strip_prefix("env:") {
         return (format!("${variable}"), None);
@@ -71,13 +69,13 @@ fn names(key: &Key) -> (String, Option<String>) {
 fn status_words(status: Status) -> String {
     match status {
         Status::Works => "works".to_owned(),
-        Status::NoMeaning(why) => format!("no meaning here: {why}"),
+        Status::NoMeaning(why) => format!("has no effect: {why}"),
         Status::Refused(why) => format!("refused: {why}"),
         Status::NotImplemented(instead) => format!("not implemented: {instead}"),
     }
 }
 
-/// Areas in the order of the table, each with its keys.
+/// Groups the keys by area, in the order in which the areas are declared.
 fn areas() -> Vec<(Area, Vec<&'static Key>)> {
     let mut areas: Vec<(Area, Vec<&Key>)> = Vec::new();
     for key in all() {
@@ -90,7 +88,8 @@ fn areas() -> Vec<(Area, Vec<&'static Key>)> {
     areas
 }
 
-/// The keys whose names contain `part` in any case, as plain text with lines of at most about 100 characters.
+/// Formats the keys whose name or property contains `part`, ignoring case, as plain text wrapped at about 100
+/// columns.
 pub fn text(part: &str) -> String {
     let part = part.to_lowercase();
     let mut out = String::new();
@@ -127,28 +126,36 @@ pub fn text(part: &str) -> String {
 
 const INTRODUCTION: &str = "# Configuration keys
 
-Generated from the table in `src/config/keys`; a test keeps it up to date.
+This page lists every configuration key of Apache ZooKeeper 3.9.5 and how Oxkeeper treats it, along with the keys
+that Oxkeeper adds. It is generated from the same table as the output of `oxkeeper keys`.
 
-Every key of Apache ZooKeeper 3.9.5 is here with what Oxkeeper does about it. A key stands in zoo.cfg as
-written below and, unless it is marked \"zoo.cfg only\", also as `-Dzookeeper.<key>=...` on the command
-line, in `JVMFLAGS` or `SERVER_JVMFLAGS`, or in `java.env` beside zoo.cfg; an irregular property name is given
-in brackets. The command line beats the environment, the environment beats `java.env`, and that beats zoo.cfg.
-`zkServer.sh` runs `java.env` as a script, so there an assignment replaces the variable of the environment.
-`zookeeper-env.sh` and Debian's `environment` are read like `java.env`, and before it. In `environment`, and in
-`/etc/default/zookeeper` if zoo.cfg is in `/etc/zookeeper/conf`, `JAVA_OPTS` counts as well.
-Properties without a key of their own (`-Djute.maxbuffer` and the like) may stand in zoo.cfg, too, without the `-D`.
+Set a key in zoo.cfg under the name shown below. Unless it is marked \"zoo.cfg only\", you can also set it as the
+system property `-Dzookeeper.<key>=...`: on the command line, in `JVMFLAGS` or `SERVER_JVMFLAGS`, or in a `java.env`
+file next to zoo.cfg. If the property has a different name, that name is shown in parentheses. Properties that have no
+zoo.cfg key in ZooKeeper, such as `-Djute.maxbuffer`, can also be set in zoo.cfg, without the `-D`.
 
-Where ZooKeeper starts with a value that its key does not have (`skipACL=true`, `preAllocSize=64M`, an empty
-`admin.serverPort=`), Oxkeeper starts with the value that ZooKeeper uses, and one warning names it. The last table lists
-exceptions, such as protections that `yes` switches on. Most of what ZooKeeper refuses, and what would lose data or open something, stops the
-start and is named with its line and a cure. An unknown key is a warning, and so is a wrong or refused `ssl.` key while
-nothing uses it. `oxkeeper check zoo.cfg` tells for every line what becomes of it, and with which value.
+The command line overrides the environment, the environment overrides `java.env`, and `java.env` overrides zoo.cfg.
+However, `zkServer.sh` runs `java.env` as a shell script, so with that script an assignment in `java.env` replaces the
+environment variable. `zookeeper-env.sh` and Debian's `environment` file are read in the same way as `java.env`, and
+before it. `JAVA_OPTS` is also honoured in `environment`, and in `/etc/default/zookeeper` if zoo.cfg is in
+`/etc/zookeeper/conf`.
+
+ZooKeeper starts despite many invalid values, such as `skipACL=true`, `preAllocSize=64M` or an empty
+`admin.serverPort=`. In those cases Oxkeeper starts with the value that ZooKeeper would use, and names that value in a
+warning. The last table on this page lists the exceptions. For example, `yes` enables a security feature in Oxkeeper
+but leaves it disabled in ZooKeeper.
+
+Most values that ZooKeeper rejects also prevent Oxkeeper from starting, and so do settings that would lose data or
+open up access. The error gives the line and a remedy. An unknown key causes only a warning, as does an invalid or
+refused `ssl.` key that is not in use. `oxkeeper check zoo.cfg` shows how each line is treated and which value is used.
 ";
 
-/// What `tests/settings` finds to differ from ZooKeeper, with its reasons: keys, values, what is used, why.
+/// The known differences from ZooKeeper in how values are interpreted, as verified by `tests/settings`. Each
+/// line has four tab-separated fields: the key, the values concerned, the value that Oxkeeper uses, and the
+/// reason.
 const DIFFERENCES: &str = include_str!("../../tests/data/config-differences.txt");
 
-/// The differences as a table; keys that share all the rest share a row.
+/// Renders the differences as a Markdown table. Keys whose other three fields are identical share a row.
 fn differences() -> String {
     let mut rows: Vec<(Vec<&str>, &str)> = Vec::new();
     for line in DIFFERENCES.lines().filter(|line| !line.starts_with('#')) {
@@ -158,15 +165,15 @@ fn differences() -> String {
             None => rows.push((vec![key], rest)),
         }
     }
-    let mut out = "\n## Values that count for something else than in ZooKeeper\n\n\
-                   | key | value | used | why |\n|---|---|---|---|\n"
+    let mut out = "\n## Values that Oxkeeper interprets differently from ZooKeeper\n\n\
+                   | key | value | Oxkeeper uses | reason |\n|---|---|---|---|\n"
         .to_owned();
     for (keys, rest) in rows {
         let rest: Vec<&str> = rest.split('\t').collect();
         let [values, used, why] = rest[..] else { continue };
         let values = match values {
             "" => "empty".to_owned(),
-            "*" => "any other that the two read differently".to_owned(),
+            "*" => "any other value that the two servers interpret differently".to_owned(),
             file if file.starts_with('(') => file.trim_matches(['(', ')']).to_owned(),
             listed => listed.split(',').map(|v| format!("`{v}`")).collect::<Vec<_>>().join(", "),
         };
@@ -175,11 +182,11 @@ fn differences() -> String {
     out
 }
 
-/// The table as Markdown: `docs/configuration.md`.
+/// Renders the key table as Markdown, which is the content of `docs/configuration.md`.
 pub fn markdown() -> String {
     let mut out = INTRODUCTION.to_owned();
     for (area, keys) in areas() {
-        let _ = write!(out, "\n## {}\n\n| key | value | default | |\n|---|---|---|---|\n", area.title());
+        let _ = write!(out, "\n## {}\n\n| key | value | default | description |\n|---|---|---|---|\n", area.title());
         for key in keys.into_iter().filter(|key| !matches!(key.status, Status::NoMeaning(_))) {
             let unit = if key.unit.is_empty() { String::new() } else { format!(", {}", key.unit) };
             let status = match key.status {
@@ -193,6 +200,8 @@ pub fn markdown() -> String {
                 default_words(key),
                 key.doc,
             );
+            // Escape the bars inside cells. The column separators are swapped for a control character
+            // meanwhile, so that they stay unescaped.
             let _ = writeln!(
                 out,
                 "| {} |",
@@ -205,13 +214,13 @@ pub fn markdown() -> String {
     out
 }
 
-/// How a key is written, for the page.
+/// Formats the name of a key for the first column of a Markdown table.
 fn written(key: &Key) -> String {
     let (name, property) = names(key);
     format!("`{name}`{}", property.map(|p| format!(" ({})", p.replace('<', "\\<"))).unwrap_or_default())
 }
 
-/// ZooKeeper's keys that change nothing here, by the reason.
+/// Renders the table of ZooKeeper keys that have no effect in Oxkeeper, grouped by reason.
 fn without_meaning() -> String {
     let mut rows: Vec<(&str, Vec<String>)> = Vec::new();
     for key in all() {
@@ -221,8 +230,10 @@ fn without_meaning() -> String {
             None => rows.push((why, vec![written(key)])),
         }
     }
-    let mut out = "\n## ZooKeeper's keys without a meaning here\n\nThey may stay, unless they name a Java class that is not built in or have a value that ZooKeeper refuses.\n\n\
-                   | keys | why |\n|---|---|\n"
+    let mut out = "\n## ZooKeeper's keys without effect in Oxkeeper\n\n\
+                   You can leave these keys in your configuration, unless they name a Java class that is not \
+                   built in or have a value that ZooKeeper rejects.\n\n\
+                   | keys | reason |\n|---|---|\n"
         .to_owned();
     for (why, keys) in rows {
         let _ = writeln!(out, "| {} | {why} |", keys.join(", "));
@@ -230,7 +241,7 @@ fn without_meaning() -> String {
     out
 }
 
-/// Breaks a text at blanks into lines of at most `width` characters where words allow.
+/// Wraps `text` at spaces into lines of at most `width` bytes. A longer word gets a line of its own.
 fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {

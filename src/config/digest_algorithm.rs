@@ -1,4 +1,5 @@
-//! The names that `DigestAuthenticationProvider.digestAlg` accepts: those of the JDK's `MessageDigest`.
+//! The hash algorithms that `DigestAuthenticationProvider.digestAlg` accepts, under the names that the JDK's
+//! `MessageDigest` uses.
 
 /// A hash function for the `digest` scheme.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -53,7 +54,7 @@ impl DigestAlgorithm {
         entry.map(|(algorithm, ..)| *algorithm)
     }
 
-    /// The standard names, separated by commas.
+    /// Returns the standard names of all algorithms, separated by commas.
     pub(super) fn standard_names() -> String {
         NAMES.map(|(_, _, names)| names[0]).join(", ")
     }

@@ -1,28 +1,27 @@
-//! What a reconfiguration writes: the dynamic configuration file, and zoo.cfg pointing to it
-//! (`QuorumPeerConfig.writeDynamicConfig`, `editStaticConfig`).
+//! Builds the names and contents of the files that a reconfiguration writes: the dynamic configuration file,
+//! and a zoo.cfg that points to it. The caller does the writing.
 //!
-//! # Invariants
-//!
-//! * Pure: texts in, texts out.
-//! * A rewritten zoo.cfg says what Java's says: the same keys and values. What Java drops beside
-//!   (comments, the order of lines, doubled backslashes) stays.
+//! This corresponds to ZooKeeper's `QuorumPeerConfig.writeDynamicConfig` and `editStaticConfig`. A rewritten
+//! zoo.cfg has the same keys and values as the one that ZooKeeper would write. Unlike ZooKeeper, Oxkeeper
+//! also preserves comments, the order of the lines and doubled backslashes.
 
 use std::path::{Path, PathBuf};
 
 use super::properties::{BadProperties, parse_properties};
 use super::quorum::Ensemble;
 
-/// Where a committed configuration is kept: `zoo.cfg.dynamic.100000000`.
+/// Returns the path of a committed configuration, for example `zoo.cfg.dynamic.100000000`.
 pub fn dynamic_path(config: &Path, version: u64) -> PathBuf {
     beside(config, &format!(".dynamic.{version:x}"))
 }
 
-/// Where a proposed configuration is kept until it is committed: `zoo.cfg.dynamic.next`.
+/// Returns the path that holds a proposed configuration until it is committed: `zoo.cfg.dynamic.next`.
 pub fn next_path(config: &Path) -> PathBuf {
     beside(config, ".dynamic.next")
 }
 
-/// Where the zoo.cfg of an ensemble is kept before its members move to a file of their own.
+/// Returns the path of the backup that is made of zoo.cfg before its server lines move to a dynamic
+/// configuration file.
 pub fn backup_path(config: &Path) -> PathBuf {
     beside(config, ".bak")
 }
@@ -33,8 +32,10 @@ fn beside(config: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// Contents of a dynamic configuration file: sorted lines without a line feed at the end. The
-/// version stands in a proposed one; that of a committed one stands in its name.
+/// Returns the contents of a dynamic configuration file: sorted lines without a trailing newline.
+///
+/// Set `with_version` for a proposed configuration, whose file has a `version` line. A committed
+/// configuration has its version in the file name instead.
 pub fn dynamic_text(ensemble: &Ensemble, with_version: bool) -> String {
     let text = ensemble.to_string();
     let mut lines: Vec<&str> =
@@ -43,13 +44,18 @@ pub fn dynamic_text(ensemble: &Ensemble, with_version: bool) -> String {
     lines.join("\n")
 }
 
-/// zoo.cfg without members, groups, weights and `peerType`, and with `dynamicConfigFile`. Without
-/// the client port, too, where the member's own line names one (`own_client_port`).
+/// Rewrites zoo.cfg so that `dynamicConfigFile` points to `dynamic`, and removes the server, group, weight
+/// and `peerType` lines.
+///
+/// Set `own_client_port` if this member's server line includes a client port. `clientPort` and
+/// `clientPortAddress` are then removed as well.
 ///
 /// # Errors
 ///
-/// A text that is no properties file is not edited.
+/// Fails if `zoo_cfg` is not a valid properties file.
 pub fn static_text(zoo_cfg: &[u8], dynamic: &str, own_client_port: bool) -> Result<Vec<u8>, BadProperties> {
+    // Remove whole line ranges and copy all other bytes unchanged, which preserves comments and formatting.
+    // An entry spans several lines if it uses backslash continuations.
     let dropped: Vec<(usize, usize)> = parse_properties(zoo_cfg)?
         .into_iter()
         .filter(|entry| moves(&entry.key, own_client_port))
@@ -69,9 +75,9 @@ pub fn static_text(zoo_cfg: &[u8], dynamic: &str, own_client_port: bool) -> Resu
     Ok(out)
 }
 
-/// Does a key leave zoo.cfg? As in ZooKeeper by its first letters.
+/// Returns whether `key` is removed when zoo.cfg is rewritten. Like ZooKeeper, this matches by prefix.
 fn moves(key: &str, own_client_port: bool) -> bool {
-    // Not a member, and needed.
+    // `server.realm` shares the prefix of the server lines, but it is a Kerberos setting and must stay.
     key != "server.realm"
         && (["server.", "group", "weight", "dynamicConfigFile", "peerType"]
             .iter()
@@ -79,7 +85,8 @@ fn moves(key: &str, own_client_port: bool) -> bool {
             || (own_client_port && key.starts_with("clientPort")))
 }
 
-/// Lines with their ends: LF, CR or CRLF, as properties files count them.
+/// Splits `bytes` into lines that include their terminators. As in a properties file, a line ends with LF, CR
+/// or CRLF.
 fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = bytes;
     std::iter::from_fn(move || {

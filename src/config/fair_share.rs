@@ -1,9 +1,11 @@
-//! `limit.<name>.<what>`: what a client or a part of the tree may use of the server.
+//! Parses the `limit.<name>.<what>` keys, which cap the resources that a client or a subtree may use.
+//!
+//! All keys with the same `<name>` form one [`Limit`]. If any of them is invalid, that key is reported as an
+//! error and the whole limit is discarded.
 //!
 //! # Invariants
 //!
-//! * A [`Limit`] says whom it is about and sets at least one figure, each of them at least 1.
-//! * What cannot be understood is a fault with its key and its cure, and no limit.
+//! * A [`Limit`] has exactly one subject and sets at least one value. Every value that is set is at least 1.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,45 +16,45 @@ use super::parsed_values::ParsedValues;
 use super::rules::at;
 use crate::limits::FAIR_SHARE_LIMITS;
 
-/// What all keys of the family start with.
+/// The prefix of all limit keys.
 const FAMILY: &str = "limit.";
-/// Schemes that tell who a client is.
+/// The authentication schemes that identify a client, and can therefore be used in `who`.
 const SCHEMES: [&str; 4] = ["sasl", "x509", "digest", "ip"];
 
-/// One limit.
+/// A named resource limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limit {
-    /// What the administrator calls it: the `<name>` of its keys.
+    /// The name that the administrator chose: the `<name>` part of the keys.
     pub name: String,
-    /// Whom or what it is about.
+    /// The clients or the subtree that the limit applies to.
     pub subject: Subject,
-    /// How much that is.
+    /// The amounts allowed.
     pub figures: Figures,
 }
 
-/// Whom or what a limit is about.
+/// The clients or the subtree that a limit applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
-    /// All clients with this identity together, written as in an ACL.
+    /// All clients with this identity share one allowance. The identity is written as in an ACL.
     Who(ConfiguredId),
-    /// Each identity of a scheme by itself.
+    /// Each identity of this scheme has its own allowance (`<scheme>:*`).
     Each(String),
-    /// A znode and all below it, whoever asks.
+    /// A znode and its descendants, regardless of which client accesses them.
     Path(String),
 }
 
-/// The figures of a limit; `None` is unlimited.
+/// The amounts that a limit allows. `None` means unlimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Figures {
-    /// Reads a second.
+    /// Reads per second.
     pub reads: Option<u64>,
-    /// Writes a second; each part of a multi is one.
+    /// Writes per second. Each operation of a multi counts as one.
     pub writes: Option<u64>,
-    /// Bytes of requests and answers a second.
+    /// Bytes of requests and replies per second.
     pub bytes: Option<u64>,
     /// Connections to this server.
     pub sessions: Option<u64>,
-    /// Watches of one session.
+    /// Watches per session.
     pub watches: Option<u64>,
     /// Znodes at and below the path.
     pub znodes: Option<u64>,
@@ -61,7 +63,8 @@ pub struct Figures {
 }
 
 impl Figures {
-    /// The figure of this name, and whether it is about clients, about paths, or both.
+    /// Looks up a field by the last part of its key. Returns the field, whether it is valid in a client
+    /// limit, and whether it is valid in a path limit.
     fn named(&mut self, name: &str) -> Option<(&mut Option<u64>, bool, bool)> {
         Some(match name {
             "reads" => (&mut self.reads, true, true),
@@ -76,19 +79,19 @@ impl Figures {
     }
 }
 
-/// What is wrong with a key.
+/// An invalid limit key, with a message and a remedy for the operator.
 struct Fault {
     key: String,
     what: String,
     cure: &'static str,
 }
 
-/// The limits that can be understood.
+/// Returns the valid limits. [`check`] reports the invalid ones.
 pub(super) fn read(given: &ParsedValues) -> Vec<Limit> {
     parse(given).0
 }
 
-/// Reports what cannot.
+/// Adds an error to `findings` for each invalid limit.
 pub(super) fn check(given: &ParsedValues, findings: &mut Findings) {
     for fault in parse(given).1 {
         findings.error(&at(given, &fault.key), &fault.key, fault.what, fault.cure);
@@ -99,12 +102,13 @@ fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<Fault>) {
     let mut by_name: BTreeMap<&str, Vec<(&str, &str)>> = BTreeMap::new();
     let mut faults = Vec::new();
     for (key, text) in given.family(FAMILY) {
+        // Split at the last dot, because the name of a limit may itself contain dots.
         match key.rsplit_once('.') {
             Some((name, what)) if !name.is_empty() => by_name.entry(name).or_default().push((what, text)),
             _ => faults.push(Fault {
                 key: format!("{FAMILY}{key}"),
-                what: "it does not say what it sets".to_owned(),
-                cure: "write limit.<name>.who=sasl:batch and limit.<name>.writes=100",
+                what: "the key must have the form limit.<name>.<what>".to_owned(),
+                cure: "for example, set limit.<name>.who=sasl:batch and limit.<name>.writes=100",
             }),
         }
     }
@@ -114,9 +118,10 @@ fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<Fault>) {
             Ok(_) if limits.len() == FAIR_SHARE_LIMITS => faults.push(Fault {
                 key: format!("{FAMILY}{name}.{}", keys.first().map_or("", |(what, _)| what)),
                 what: format!(
-                    "more than {FAIR_SHARE_LIMITS} limits: each request is held against all of them"
+                    "at most {FAIR_SHARE_LIMITS} limits are allowed, because every request is checked \
+                     against all of them"
                 ),
-                cure: "join some of them, or use sasl:* for everybody by himself",
+                cure: "combine some of the limits, or use sasl:* to give each principal its own allowance",
             }),
             Ok(limit) => limits.push(limit),
             Err((what, fault, cure)) => {
@@ -127,7 +132,8 @@ fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<Fault>) {
     (limits, faults)
 }
 
-/// A limit by its keys, or the key that is wrong, why, and the cure.
+/// Builds one limit from its `(<what>, value)` pairs. On failure, returns the `<what>` of the offending key,
+/// a message and a remedy.
 fn limit<'a>(name: &str, keys: &[(&'a str, &'a str)]) -> Result<Limit, (&'a str, String, &'static str)> {
     let first = keys.first().map_or("", |(what, _)| *what);
     let text = |wanted: &str| keys.iter().find(|(what, _)| *what == wanted).map(|(_, text)| *text);
@@ -135,44 +141,44 @@ fn limit<'a>(name: &str, keys: &[(&'a str, &'a str)]) -> Result<Limit, (&'a str,
         (Some(who), None) => self::who(who).map_err(|(what, cure)| ("who", what, cure))?,
         (None, Some(path)) => self::path(path).map_err(|(what, cure)| ("path", what, cure))?,
         (Some(_), Some(_)) => {
-            return Err(("path", "a limit has either a who or a path".to_owned(), "make two limits of it"));
+            return Err(("path", "a limit cannot have both who and path".to_owned(), "split it into two limits"));
         }
         (None, None) => {
-            let cure = "add limit.<name>.who=sasl:<principal>, or limit.<name>.path=/<znode>";
-            return Err((first, "nobody is named whom it is for".to_owned(), cure));
+            let cure = "add limit.<name>.who=sasl:<principal> or limit.<name>.path=/<znode>";
+            return Err((first, "the limit does not say which clients or which path it applies to".to_owned(), cure));
         }
     };
     let mut figures = Figures::default();
     let by_path = matches!(subject, Subject::Path(_));
     for (what, text) in keys.iter().filter(|(what, _)| !matches!(*what, "who" | "path")) {
         let Some((figure, of_clients, of_paths)) = figures.named(what) else {
-            let cure = "known are who, path, reads, writes, bytes, sessions, watches, znodes, stored";
-            return Err((what, "a limit has no such key".to_owned(), cure));
+            let cure = "use one of: who, path, reads, writes, bytes, sessions, watches, znodes, stored";
+            return Err((what, "this is not a known setting of a limit".to_owned(), cure));
         };
         match (by_path, of_clients, of_paths) {
             (true, _, false) => {
                 return Err((
                     what,
-                    "a limit of a path cannot set it".to_owned(),
-                    "set it by limit.<name>.who",
+                    "this setting is not available in a limit on a path".to_owned(),
+                    "move it to a limit that has limit.<name>.who",
                 ));
             }
             (false, false, _) => {
                 return Err((
                     what,
-                    "a limit of clients cannot set it".to_owned(),
-                    "set it by limit.<name>.path",
+                    "this setting is not available in a limit on clients".to_owned(),
+                    "move it to a limit that has limit.<name>.path",
                 ));
             }
             _ => {}
         }
         let number = text.parse().ok().filter(|number| *number > 0);
         let wrong =
-            || (*what, format!("\"{}\" is no number from 1", quoted(text)), "write a number such as 100");
+            || (*what, format!("\"{}\" is not a positive integer", quoted(text)), "use a number such as 100");
         *figure = Some(number.ok_or_else(wrong)?);
     }
     if figures == Figures::default() {
-        return Err((first, "it limits nothing".to_owned(), "add limit.<name>.writes=100, or drop it"));
+        return Err((first, "the limit does not restrict anything".to_owned(), "add a setting such as limit.<name>.writes=100, or remove the limit"));
     }
     Ok(Limit { name: name.to_owned(), subject, figures })
 }
@@ -181,21 +187,22 @@ fn who(text: &str) -> Result<Subject, (String, &'static str)> {
     let wrong = |what: &str| {
         (
             format!("\"{}\" {what}", quoted(text)),
-            "write it as in an ACL: sasl:batch, ip:10.0.0.0/8; * is everybody by himself",
+            "use scheme:id as in an ACL, such as sasl:batch or ip:10.0.0.0/8; the id * gives each \
+             identity its own allowance",
         )
     };
     match text.split_once(':') {
         Some((scheme, _)) if !SCHEMES.contains(&scheme) => {
-            Err(wrong("is of a scheme that tells nobody's name"))
+            Err(wrong("does not use one of the schemes sasl, x509, digest or ip"))
         }
-        Some((_, "")) | None => Err(wrong("names nobody")),
+        Some((_, "")) | None => Err(wrong("is not of the form scheme:id")),
         Some((scheme, "*")) => Ok(Subject::Each(scheme.to_owned())),
-        Some(("ip", network)) if !is_network(network) => Err(wrong("is neither an address nor a network")),
+        Some(("ip", network)) if !is_network(network) => Err(wrong("is not a valid IP address or network")),
         Some((scheme, id)) => Ok(Subject::Who(ConfiguredId::new(scheme, id))),
     }
 }
 
-/// A wrong value, for the message about it.
+/// Prepares an invalid value for an error message by masking any password hash and truncating it.
 fn quoted(text: &str) -> String {
     clip(&without_hash(text))
 }
@@ -214,7 +221,7 @@ fn path(text: &str) -> Result<Subject, (String, &'static str)> {
     match parts {
         Some(whole) if whole || text == "/" => Ok(Subject::Path(text.to_owned())),
         _ => {
-            Err((format!("\"{}\" is no path of a znode", quoted(text)), "write it from the root on: /hbase"))
+            Err((format!("\"{}\" is not a valid znode path", quoted(text)), "use an absolute path without a trailing slash, such as /hbase"))
         }
     }
 }

@@ -1,44 +1,46 @@
-//! What is worth saying about a configuration.
+//! Errors, warnings and notes about a configuration, collectively called findings.
+//!
+//! An error prevents the server from starting, and the process exits with [`EXIT_BAD_CONFIG`]. Warnings and
+//! notes are only reported.
 //!
 //! # Invariants
 //!
 //! * A finding never contains the value of a secret.
-//! * Errors stop the start with [`EXIT_BAD_CONFIG`]; warnings and notes do not.
 
 use std::fmt;
 
 use serde::Serialize;
 
-/// Exit code of a bad invocation or configuration (ZooKeeper's
-/// `ExitCode.INVALID_INVOCATION`).
+/// Exit code for an invalid command line or configuration (ZooKeeper's `ExitCode.INVALID_INVOCATION`).
 pub const EXIT_BAD_CONFIG: i32 = 2;
 
-/// How bad a finding is.
+/// How serious a finding is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Good to know.
+    /// For information only.
     Note,
-    /// Probably not what was meant; the server starts.
+    /// Probably a mistake, but the server still starts.
     Warning,
     /// The server does not start.
     Error,
 }
 
-/// One thing worth saying, with its place and its cure.
+/// One error, warning or note, with its location and a suggested remedy. It is displayed as
+/// `source:line: key: message (remedy)`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// How bad it is.
+    /// How serious the finding is.
     pub severity: Severity,
-    /// Where the text came from: a file name, `command line`, an environment variable.
+    /// Where the setting came from: a file name, `command line` or the name of an environment variable.
     pub source: String,
-    /// Line in a file, from 1.
+    /// Line number in the file, starting at 1.
     pub line: Option<usize>,
-    /// The key it is about, if one.
+    /// The key concerned, if any.
     pub key: Option<String>,
     /// What is wrong.
     pub message: String,
-    /// What to do about it; may be empty.
+    /// The suggested remedy. May be empty.
     pub cure: String,
 }
 
@@ -59,22 +61,22 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Where a piece of configuration stands.
+/// The location of a piece of configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Place {
     /// A file name, `command line` or the name of an environment variable.
     pub source: String,
-    /// Line in a file, from 1.
+    /// Line number in the file, starting at 1.
     pub line: Option<usize>,
 }
 
 impl Place {
-    /// A line of a file.
+    /// Refers to one line of a file.
     pub fn line(source: &str, line: usize) -> Self {
         Place { source: source.to_owned(), line: Some(line) }
     }
 
-    /// A source as a whole.
+    /// Refers to a whole source, without a line number.
     pub fn whole(source: &str) -> Self {
         Place { source: source.to_owned(), line: None }
     }
@@ -89,13 +91,13 @@ impl fmt::Display for Place {
     }
 }
 
-/// All findings of one load, in the order they were made.
+/// All findings from loading one configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[serde(transparent)]
 pub struct Findings(pub Vec<Finding>);
 
 impl Findings {
-    /// Adds one.
+    /// Adds a finding. Pass an empty `key` if the finding does not concern a particular key.
     pub fn add(
         &mut self,
         severity: Severity,
@@ -129,7 +131,7 @@ impl Findings {
         self.add(Severity::Note, at, key, what, cure);
     }
 
-    /// Whether anything stops the start.
+    /// Returns whether any finding prevents the server from starting.
     pub fn has_errors(&self) -> bool {
         self.0.iter().any(|f| f.severity == Severity::Error)
     }
@@ -138,14 +140,14 @@ impl Findings {
         self.0.iter().filter(|f| f.severity == Severity::Error)
     }
 
-    /// All of them.
+    /// Iterates over all findings, of any severity.
     pub fn iter(&self) -> impl Iterator<Item = &Finding> {
         self.0.iter()
     }
 }
 
-/// A piece of foreign text, shortened and without control characters, so that a
-/// message stays one readable line whatever stands in a file.
+/// Truncates user-supplied text to 100 characters and replaces control characters with `?`. This keeps a
+/// message on one readable line, whatever the file contains.
 pub fn clip(text: &str) -> String {
     const KEEP: usize = 100;
     let mut out: String = text.chars().take(KEEP).map(|c| if c.is_control() { '?' } else { c }).collect();

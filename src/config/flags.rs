@@ -1,21 +1,18 @@
-//! Flags of a Java virtual machine, as start scripts and `JVMFLAGS` carry them.
+//! Parses JVM flags, as found in `JVMFLAGS` and in ZooKeeper's start scripts.
 //!
-//! # Invariants
-//!
-//! * Only `-Dname=value` means anything here; every other flag is kept by name, to be
-//!   listed as ignored.
-//! * Total and linear in the text.
+//! Only `-Dname=value` flags affect Oxkeeper. The names of all other flags are kept so that they can be
+//! listed as ignored. Parsing never fails and takes linear time.
 
-/// One flag.
+/// A single JVM flag.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Flag {
-    /// `-Dname=value` (or `-Dname`, an empty value).
+    /// `-Dname=value`, or `-Dname` for an empty value.
     Property {
         /// Name of the system property.
         name: String,
         value: String,
     },
-    /// A flag without meaning here (`-Xmx1g`, `-XX:...`, `-javaagent:...`).
+    /// A flag that has no effect in Oxkeeper, such as `-Xmx1g`, `-XX:...` or `-javaagent:...`.
     Ignored(String),
 }
 
@@ -29,13 +26,14 @@ impl std::fmt::Debug for Flag {
     }
 }
 
-/// Reads a line of flags: words split at blanks, quotes (single or double) removed.
-/// A backslash is kept, except before a quote or a backslash inside double quotes.
+/// Parses a string of flags. Flags are separated by whitespace, and single or double quotes group words and
+/// are removed. A backslash is literal, except inside double quotes when it precedes a double quote or
+/// another backslash.
 pub fn parse_flags(text: &str) -> Vec<Flag> {
     split_words(text).into_iter().map(|word| flag(&word)).collect()
 }
 
-/// Reads one word of the command line: `-Dname=value` or `name=value`.
+/// Splits one command-line argument, `-Dname=value` or `name=value`, into name and value.
 pub fn parse_property(text: &str) -> (String, String) {
     let text = text.strip_prefix("-D").unwrap_or(text);
     let (name, value) = text.split_once('=').unwrap_or((text, ""));
@@ -48,7 +46,8 @@ fn flag(word: &str) -> Flag {
             let (name, value) = parse_property(text);
             Flag::Property { name, value }
         }
-        // An agent's options or an unknown word may carry a password: the name will do.
+        // The options of an agent or of an unknown flag may contain a password, so keep only the part up to
+        // the first `=`.
         None => {
             let end = word.find('=').map_or(word.len(), |at| at + 1);
             let (shown, hidden) = word.split_at(end);
@@ -60,6 +59,8 @@ fn flag(word: &str) -> Flag {
 
 fn split_words(text: &str) -> Vec<String> {
     let mut words = Vec::new();
+    // `None` between words. An empty pair of quotes starts a word too, which an empty `String` alone could
+    // not express.
     let mut word: Option<String> = None;
     let mut quote: Option<char> = None;
     let mut chars = text.chars().peekable();

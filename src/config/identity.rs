@@ -5,10 +5,10 @@ use std::fmt;
 
 use super::secret::Secret;
 
-/// Schemes whose ids are no secrets.
+/// Schemes whose ids are not secret.
 const PUBLIC_SCHEMES: [&str; 4] = ["sasl", "x509", "ip", "world"];
 
-/// A configured `scheme:id`. It is printed without the hash of a password.
+/// A configured `scheme:id`. Its `Display` output masks any password hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfiguredId {
     scheme: String,
@@ -20,7 +20,7 @@ impl ConfiguredId {
         ConfiguredId { scheme: scheme.to_owned(), id: Secret::new(id) }
     }
 
-    /// Splits `scheme:id`. A text without a colon has an empty scheme, which matches nobody.
+    /// Splits `scheme:id`. Text without a colon gets an empty scheme, which matches no client.
     pub fn parse(text: &str) -> ConfiguredId {
         let (scheme, id) = text.split_once(':').unwrap_or(("", text));
         ConfiguredId::new(scheme, id)
@@ -41,18 +41,21 @@ impl fmt::Display for ConfiguredId {
     }
 }
 
-/// A configured value with `***` in place of a hash.
+/// Returns a configured value with any password hash replaced by `***`.
 ///
-/// This also covers mistyped values such as `user:hash` and `Digest:user:hash`, which are the ones that error messages
-/// quote. So it hides the id of every scheme that is not known to be public.
+/// Error messages quote mistyped values such as `user:hash` and `Digest:user:hash`. To cover those as well,
+/// this masks the id of every scheme that is not known to be public.
 pub fn without_hash(text: &str) -> Cow<'_, str> {
     match text.split_once(':') {
+        // A value that starts with a slash is a znode path, which may contain a colon.
         Some((scheme, id)) if !text.starts_with('/') => format!("{scheme}:{}", shown_id(scheme, id)).into(),
         _ => text.into(),
     }
 }
 
 fn shown_id<'a>(scheme: &str, id: &'a str) -> Cow<'a, str> {
+    // A digest identity can be embedded in the id of a public scheme by mistake, as in
+    // `sasl:ops,digest:bob:hash`.
     let has_digest = id.to_ascii_lowercase().contains("digest:");
     if matches!(id, "" | "*") || (PUBLIC_SCHEMES.contains(&scheme) && !has_digest) {
         return id.into();

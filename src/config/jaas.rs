@@ -1,4 +1,5 @@
-//! JAAS login configuration: sections, login modules, options.
+//! Parses JAAS login configuration files, which consist of sections that list login modules and their
+//! options.
 //!
 //! ```text
 //! Server {
@@ -7,14 +8,14 @@
 //! };
 //! ```
 //!
-//! Comments are `//`, `/* */` and `#` after a blank; `${name}` in a value is a
-//! system property, as in Java's `ConfigFile`. The forms of Sun's, IBM's and
-//! ZooKeeper's own modules are understood (see [`LoginModule::kerberos`]).
+//! Comments are written as `//`, `/* */`, or `#` after whitespace. As in Java's `ConfigFile`, `${name}` in a
+//! value expands to a system property. The options of Sun's and IBM's Kerberos modules (see
+//! [`LoginModule::kerberos`]) and of ZooKeeper's digest module are understood.
 //!
 //! # Invariants
 //!
-//! * Total; linear in a text bounded by [`CONFIG_MAX_BYTES`].
-//! * Option values are [`Secret`]s: any of them may be a password.
+//! * Parsing never panics and takes linear time. The input is limited to [`CONFIG_MAX_BYTES`].
+//! * Every option value is stored as a [`Secret`], because any of them may be a password.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -24,7 +25,7 @@ use crate::limits::CONFIG_MAX_BYTES;
 use super::finding::clip;
 use super::secret::Secret;
 
-/// A whole file: sections in order.
+/// A parsed JAAS file, with its sections in file order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Jaas {
     pub sections: Vec<Section>,
@@ -34,90 +35,95 @@ pub struct Jaas {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Section {
     pub name: String,
-    /// Line it starts on.
+    /// The line on which the section starts.
     pub line: usize,
-    /// Its login modules.
+    /// The section's login modules, in file order.
     pub modules: Vec<LoginModule>,
 }
 
 /// One login module with its options.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoginModule {
-    /// Java class.
+    /// The Java class name of the module.
     pub class: String,
-    /// `required` and the like.
+    /// The control flag, such as `required`.
     pub flag: Flag,
-    /// Line it starts on.
+    /// The line on which the module starts.
     pub line: usize,
     /// Options by name.
     pub options: BTreeMap<String, Secret>,
 }
 
-/// How a module counts.
+/// The JAAS control flag, which says how a module's result affects the overall authentication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flag {
-    /// Must succeed.
+    /// The module must succeed. Later modules run even if it fails.
     Required,
-    /// Must succeed, at once.
+    /// The module must succeed. If it fails, later modules do not run.
     Requisite,
-    /// Enough when it succeeds.
+    /// If the module succeeds, later modules do not run.
     Sufficient,
-    /// May fail.
+    /// The module may fail.
     Optional,
 }
 
-/// Which module a class name stands for.
+/// The kind of login module that a class name refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Module {
     /// Sun's or OpenJDK's Kerberos module.
     Kerberos,
-    /// IBM's Kerberos module, with option names of its own.
+    /// IBM's Kerberos module, which uses different option names.
     IbmKerberos,
-    /// ZooKeeper's DIGEST-MD5 module, or one of Kafka's that hold names and passwords in the same options: with their
-    /// jar on its class path Java's server takes these sections, too.
+    /// ZooKeeper's DIGEST-MD5 module, or one of the Kafka modules that store user names and passwords in the
+    /// same options. ZooKeeper also accepts the Kafka modules if their jar is on its class path.
     Digest,
-    /// Anything else: there is no Java to run it.
+    /// Any other class. Oxkeeper cannot run it, because there is no JVM.
     Other,
 }
 
-/// What a Kerberos module says, whichever vendor's form it has.
+/// The options of a Kerberos login module, in a vendor-independent form.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Kerberos {
     /// `principal`.
     pub principal: Option<String>,
     /// `keyTab` with `useKeyTab=true`, or IBM's `useKeytab="file:..."`.
     pub keytab: Option<PathBuf>,
-    /// `useKeyTab=true` without `keyTab`: the default keytab of krb5.conf.
+    /// `useKeyTab=true` without `keyTab`, which selects the default keytab from krb5.conf.
     pub default_keytab: bool,
     /// `useTicketCache` (IBM: `useCcache` or `useDefaultCcache`).
     pub use_ticket_cache: bool,
     /// `ticketCache`.
     pub ticket_cache: Option<PathBuf>,
-    /// `storeKey`, or IBM's `credsType` of `both` or `acceptor`: the key serves to accept.
+    /// Whether the key can be used to authenticate incoming connections: `storeKey` or `useKeyTab` (IBM:
+    /// `credsType` is `both` or `acceptor`).
     pub accepts: bool,
-    /// `isInitiator` (IBM: `credsType` other than `acceptor`): tickets are asked for.
+    /// Whether the module obtains tickets for outgoing connections: `isInitiator` (IBM: any `credsType` other
+    /// than `acceptor`).
     pub initiates: bool,
 }
 
-/// Where and why a text is not a JAAS configuration.
+/// A syntax error in a JAAS file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BadJaas {
-    /// Line, from 1.
+    /// Line number, starting at 1.
     pub line: usize,
-    /// What was expected.
+    /// What the parser expected, worded to follow "expected".
     pub what: String,
 }
 
 impl Jaas {
-    /// The section of this name.
+    /// Returns the section with the given name.
     pub fn section(&self, name: &str) -> Option<&Section> {
         self.sections.iter().find(|s| s.name == name)
     }
 }
 
 impl Section {
-    /// The module that this section logs in with. Java runs the modules in order, until a sufficient one succeeds,
-    /// and ZooKeeper uses Kerberos if one of them has logged in by it.
+    /// Returns the module that this section authenticates with.
+    ///
+    /// Java runs the modules in order until a `sufficient` one succeeds, and ZooKeeper uses Kerberos if any
+    /// module that ran performed a Kerberos login. A Kerberos module is therefore chosen if it is preceded
+    /// only by digest modules that are not `sufficient`. Otherwise the first module is chosen.
     pub fn login_module(&self) -> Option<&LoginModule> {
         let goes_on =
             |module: &&LoginModule| module.module() == Module::Digest && module.flag != Flag::Sufficient;
@@ -125,14 +131,14 @@ impl Section {
         behind_digests.filter(|module| module.kerberos().is_some()).or(self.modules.first())
     }
 
-    /// What that module says, if it is one of Kerberos.
+    /// Returns the options of the section's login module, if that is a Kerberos module.
     pub fn kerberos(&self) -> Option<Kerberos> {
         self.login_module()?.kerberos()
     }
 }
 
 impl LoginModule {
-    /// Which module it is.
+    /// Classifies the module by its class name.
     pub fn module(&self) -> Module {
         match self.class.rsplit('.').next() {
             Some("Krb5LoginModule") if self.class.starts_with("com.ibm.") => Module::IbmKerberos,
@@ -142,7 +148,7 @@ impl LoginModule {
         }
     }
 
-    /// What a Kerberos module says.
+    /// Returns the module's Kerberos options, or `None` if it is not a Kerberos module.
     pub fn kerberos(&self) -> Option<Kerberos> {
         let text = |name: &str| self.option(name).map(str::to_owned).filter(|t| !t.is_empty());
         let is = |name: &str| self.option(name).is_some_and(|v| v.eq_ignore_ascii_case("true"));
@@ -172,14 +178,14 @@ impl LoginModule {
         }
     }
 
-    /// Users of a DIGEST-MD5 server section (`user_<name>="password"`).
+    /// Returns the users and passwords of a DIGEST-MD5 server section (`user_<name>="password"`).
     pub fn digest_users(&self) -> impl Iterator<Item = (&str, &Secret)> {
         let digest = self.module() == Module::Digest;
         let users = self.options.iter().filter(move |_| digest);
         users.filter_map(|(name, password)| Some((name.strip_prefix("user_")?, password)))
     }
 
-    /// User and password of a DIGEST-MD5 client section.
+    /// Returns the user name and password of a DIGEST-MD5 client section.
     pub fn digest_login(&self) -> Option<(&str, &Secret)> {
         let digest = self.module() == Module::Digest;
         let password = self.options.get("password").filter(|_| digest)?;
@@ -191,25 +197,25 @@ impl LoginModule {
     }
 }
 
-/// A path that may be written as a `file:` URL.
+/// Converts a plain path, or one with a `file:` or `FILE:` prefix, to a file system path.
 pub fn path(text: &str) -> PathBuf {
     let text = text.strip_prefix("FILE:").unwrap_or(text);
     let Some(rest) = text.strip_prefix("file:") else {
         return PathBuf::from(text);
     };
-    // file:/a, file:///a and file://a (which IBM's manual writes for /a).
+    // Accept `file:/a`, `file:///a` and also `file://a`, which IBM's manual uses to mean `/a`.
     let rest = rest.trim_start_matches('/');
     PathBuf::from(format!("/{rest}"))
 }
 
-/// Reads a JAAS configuration; `property` answers for `${name}`.
+/// Parses a JAAS configuration. `property` looks up the system properties that `${name}` refers to.
 ///
 /// # Errors
 ///
-/// [`BadJaas`] at the first line that is not one.
+/// Returns the first syntax error as a [`BadJaas`].
 pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<Jaas, BadJaas> {
     if text.len() > CONFIG_MAX_BYTES {
-        let what = format!("a text of at most {CONFIG_MAX_BYTES} bytes");
+        let what = format!("a file of at most {CONFIG_MAX_BYTES} bytes");
         return Err(BadJaas { line: 1, what });
     }
     let mut reader = Reader { rest: text, line: 1, fresh: true, budget: CONFIG_MAX_BYTES, property };
@@ -221,7 +227,7 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         reader.expect('{')?;
         let mut section = Section { name, line, modules: Vec::new() };
         loop {
-            let token = reader.some("a login module or }")?;
+            let token = reader.some("a login module or '}'")?;
             if token == Token::Mark('}') {
                 break;
             }
@@ -229,7 +235,7 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         }
         reader.expect(';')?;
         if !names.insert(section.name.clone()) {
-            let what = format!("section {} only once", clip(&section.name));
+            let what = format!("section {} to appear only once", clip(&section.name));
             return Err(BadJaas { line, what });
         }
         jaas.sections.push(section);
@@ -246,17 +252,19 @@ enum Token {
 struct Reader<'a> {
     rest: &'a str,
     line: usize,
-    /// Nothing was read yet: a `#` starts a comment here, too.
+    /// Whether the parser is at the start of the file, where `#` begins a comment even without preceding
+    /// whitespace.
     fresh: bool,
+    /// How many more bytes `${name}` expansions may add.
     budget: usize,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
 
 impl Reader<'_> {
-    /// `class flag option=value ... ;`, the class being read.
+    /// Parses `class flag option=value ... ;`. The caller has already read the class name as `first`.
     fn module(&mut self, first: Token) -> Result<LoginModule, BadJaas> {
         let line = self.line;
-        let class = self.word(first, "the class of a login module")?;
+        let class = self.word(first, "the class name of a login module")?;
         let what = "required, requisite, sufficient or optional";
         let token = self.some(what)?;
         let flag = match self.word(token, what)?.to_ascii_lowercase().as_str() {
@@ -268,11 +276,11 @@ impl Reader<'_> {
         };
         let mut options = BTreeMap::new();
         loop {
-            let token = self.some("an option or ;")?;
+            let token = self.some("an option or ';'")?;
             if token == Token::Mark(';') {
                 return Ok(LoginModule { class, flag, line, options });
             }
-            let name = self.word(token, "an option or ;")?;
+            let name = self.word(token, "an option or ';'")?;
             self.expect('=')?;
             let token = self.some("the value of an option")?;
             let value = self.word(token, "the value of an option")?;
@@ -291,6 +299,7 @@ impl Reader<'_> {
         }
     }
 
+    /// Returns the next token, or an error if the input has ended.
     fn some(&mut self, expected: &str) -> Result<Token, BadJaas> {
         self.next()?.ok_or_else(|| self.bad(expected))
     }
@@ -298,7 +307,7 @@ impl Reader<'_> {
     fn expect(&mut self, mark: char) -> Result<(), BadJaas> {
         match self.next()? {
             Some(Token::Mark(c)) if c == mark => Ok(()),
-            _ => Err(self.bad(&format!("a {mark}"))),
+            _ => Err(self.bad(&format!("'{mark}'"))),
         }
     }
 
@@ -308,7 +317,7 @@ impl Reader<'_> {
         self.rest = rest;
     }
 
-    /// Skips blanks and comments.
+    /// Skips whitespace and comments.
     fn skip(&mut self) -> Result<(), BadJaas> {
         let mut after_blank = std::mem::take(&mut self.fresh);
         loop {
@@ -340,7 +349,7 @@ impl Reader<'_> {
             '"' => self.quoted().map(Some),
             _ => {
                 let ends = |c: char| c.is_whitespace() || matches!(c, '{' | '}' | ';' | '=' | '"');
-                // A `${name}` belongs to the word.
+                // A `${name}` reference is part of the word, although braces otherwise end it.
                 let mut end = 0;
                 while let Some(c) = self.rest.get(end..).and_then(|r| r.chars().next()) {
                     let rest = self.rest.get(end..).unwrap_or_default();
@@ -378,10 +387,10 @@ impl Reader<'_> {
                 c => text.push(c),
             }
         }
-        Err(self.bad("the closing quote on the same line"))
+        Err(self.bad("a closing quote on the same line"))
     }
 
-    /// Puts in system properties; an unknown one is an error, as in Java.
+    /// Expands `${name}` references to system properties. As in Java, an undefined property is an error.
     fn expand(&mut self, text: &str) -> Result<String, BadJaas> {
         let mut out = String::new();
         let mut rest = text;
@@ -390,22 +399,24 @@ impl Reader<'_> {
                 break;
             };
             out.push_str(before);
+            // In Java, `${/}` is shorthand for the file separator.
             let value = match name {
                 "/" => Some("/".to_owned()),
                 _ => (self.property)(name),
             };
-            let unknown = || self.bad(&format!("a value for ${{{}}}", clip(name)));
+            let unknown = || self.bad(&format!("the system property in ${{{}}} to be defined", clip(name)));
             let value = value.ok_or_else(unknown)?;
             out.push_str(&value);
             rest = tail;
-            self.budget = self.budget.checked_sub(value.len() + 1).ok_or_else(|| self.bad("less text"))?;
+            self.budget = self.budget.checked_sub(value.len() + 1).ok_or_else(|| self.bad("less text; the expanded properties exceed the size limit"))?;
         }
         out.push_str(rest);
         Ok(out)
     }
 }
 
-/// Where the brace of a `${name}` closes; names are short.
+/// Returns the offset of the brace that closes a `${name}`. The search is limited to 256 bytes, which keeps
+/// parsing linear.
 fn closing(text: &str) -> Option<usize> {
     text.bytes().take(256).position(|b| b == b'}')
 }

@@ -1,19 +1,23 @@
-//! The value that ZooKeeper's server uses where a text is none that the key knows.
+//! Interprets invalid values the way ZooKeeper does.
 //!
-//! Most keys become system properties of Java, which are read by methods that never fail: whatever is not `true` is
-//! false, whatever is no number is the default. So a zoo.cfg that has run for years may say `skipACL=true` or
-//! `preAllocSize=64M`. A server starts from it with the value that ZooKeeper used, and one warning names that value.
+//! ZooKeeper turns most keys into Java system properties and reads them with methods that never fail:
+//! anything other than `true` is false, and anything that is not a number yields the default. A zoo.cfg that
+//! has been in production for years may therefore contain `skipACL=true` or `preAllocSize=64M`. Oxkeeper
+//! starts from such a file with the value that ZooKeeper used, and names that value in a warning.
 //!
 //! # Invariants
 //!
-//! * A protection is off only where the text says so: `yes` switches it on here, although ZooKeeper leaves it off.
-//! * What ZooKeeper refuses stays refused, and so does a wrong value of a key that it does not know.
+//! * An invalid value disables a security feature only if it clearly means "no". For example, `yes` enables
+//!   the feature in Oxkeeper, although ZooKeeper leaves it disabled.
+//! * A value that ZooKeeper rejects is rejected here too, and so is an invalid value for an Oxkeeper-only
+//!   key.
 
 use super::finding::clip;
 use super::keys::{Key, Kind, Status};
 use super::values::{Checked, Value, check};
 
-/// Keys of Oxkeeper alone, or what they begin with: whoever writes one means it, so a wrong value stops the start.
+/// Names and prefixes of the Oxkeeper-only keys. No existing ZooKeeper deployment depends on them, so an
+/// invalid value is an error.
 const OWN: &[&str] = &[
     "acl.compare.shortName",
     "admin.auth.",
@@ -46,9 +50,10 @@ const OWN: &[&str] = &[
     "ssl.quorum.allowedNames",
     "ssl.quorum.crlPath",
 ];
+/// One more Oxkeeper-only key, which is matched by its full name.
 const OWN_WORD: &str = "systemd.readyWhen";
 
-/// Switches that keep somebody out.
+/// Boolean keys that enable a security feature.
 const PROTECTIONS: [&str; 14] = [
     "admin.needClientAuth",
     "enforce.auth.enabled",
@@ -66,7 +71,7 @@ const PROTECTIONS: [&str; 14] = [
     "ssl.quorum.ocsp",
 ];
 
-/// Keys that become properties, but only after ZooKeeper has checked them.
+/// Keys that have a system property, but whose values ZooKeeper validates strictly when it parses zoo.cfg.
 const CHECKED_BY_JAVA: [&str; 4] = [
     "multiAddress.enabled",
     "multiAddress.reachabilityCheckEnabled",
@@ -74,7 +79,7 @@ const CHECKED_BY_JAVA: [&str; 4] = [
     "syncEnabled",
 ];
 
-/// Switches that are on for `true` in small letters alone.
+/// Boolean keys that ZooKeeper enables only for a lower-case `true`.
 const EXACT: [&str; 5] = [
     "follower.nodelay",
     "kerberos.removeHostFromPrincipal",
@@ -83,10 +88,10 @@ const EXACT: [&str; 5] = [
     "requireKerberosConfig",
 ];
 
-/// Numbers that ZooKeeper reads as decimal ones only: 010 is ten.
+/// Keys that ZooKeeper always parses as decimal, so that `010` means ten rather than eight.
 const DECIMAL: [&str; 4] = ["admin.rateLimiterIntervalInMS", "cnxTimeout", "commitLogCount", "preAllocSize"];
 
-/// Numbers too small for their key that do what its smallest does.
+/// Keys for which a number below the minimum is treated as the minimum.
 const AS_SMALLEST: [&str; 7] = [
     "flushDelay",
     "fsync.warningthresholdms",
@@ -97,22 +102,24 @@ const AS_SMALLEST: [&str; 7] = [
     "preAllocSize",
 ];
 
-/// What a switch says that is off.
+/// Words that clearly mean "disabled".
 const NO: [&str; 9] = ["0", "disable", "disabled", "f", "false", "n", "no", "none", "off"];
 
-/// Checks `text` (already trimmed) against `key`, as ZooKeeper's server takes it.
+/// Validates `text`, which must already be trimmed, for `key`. Where ZooKeeper tolerates an invalid value,
+/// this substitutes the value that ZooKeeper would use.
 pub fn take(key: &Key, text: &str) -> Checked {
     let id = key.id();
     if EXACT.contains(&id) && text != "true" && text.eq_ignore_ascii_case("true") {
         return counts_as(
             text,
             Value::Bool(false),
-            "only true in small letters is true",
-            "write true or false",
+            "this key accepts true only in lower case",
+            "use true or false",
         );
     }
     if DECIMAL.contains(&id) {
         let Ok(number) = text.parse::<i64>() else { return unset(key, "not a decimal number", text) };
+        // Formatting the number again removes leading zeros, which the general parser would read as octal.
         return read(key, &number.to_string());
     }
     read(key, text)
@@ -124,128 +131,136 @@ fn read(key: &Key, text: &str) -> Checked {
             replace(key, text).unwrap_or_else(|| check(key, text))
         }
         Checked::Good(Value::Text(host)) if key.kind == Kind::Host && host.is_empty() => {
-            let what = "an empty address counts as 127.0.0.1, as in ZooKeeper: only this machine connects";
-            let cure = "drop the line for all addresses, or write one";
+            let what = "an empty address is treated as 127.0.0.1, as in ZooKeeper, so only local connections \
+                 are possible";
+            let cure = "set an address, or remove the line to listen on all addresses";
             Checked::Adjusted(Value::Text("127.0.0.1".to_owned()), what.to_owned(), cure.to_owned())
         }
         checked => checked,
     }
 }
 
-/// Is it a key of ZooKeeper that it never refuses to read?
+/// Returns whether ZooKeeper reads this key without validating its value.
 fn is_read_leniently(key: &Key) -> bool {
     let id = key.id();
     let by_provider = id.starts_with("metricsProvider.");
     (by_provider || !key.property.is_empty()) && !is_own(id) && !CHECKED_BY_JAVA.contains(&id)
 }
 
-/// Does ZooKeeper not know it?
+/// Returns whether the key exists only in Oxkeeper.
 fn is_own(id: &str) -> bool {
     id == OWN_WORD || OWN.iter().any(|own| id.starts_with(own))
 }
 
-/// The value in the place of a wrong one; `None` where ZooKeeper refuses, too.
+/// Returns the substitute for an invalid value, or `None` if the value must be rejected, as it is in
+/// ZooKeeper.
 fn replace(key: &Key, text: &str) -> Option<Checked> {
     match key.kind {
         Kind::Bool => Some(switch(key, text)),
         Kind::Int { min, .. }
             if AS_SMALLEST.contains(&key.id()) && text.parse().is_ok_and(|n: i64| n < min) =>
         {
-            let cure = format!("write a number from {min}");
+            let cure = format!("use a number of at least {min}");
             Some(clamped(text, Value::Int(min), cure))
         }
         Kind::Int { .. } if key.id() == "admin.serverPort" && text.parse::<i32>().is_ok() => {
-            let what = format!("{text} is no port: the admin server does not run, as in ZooKeeper");
-            let cure = "write admin.enableServer=false, or a port";
+            let what = format!("{text} is not a valid port, so the admin server is not started, as in ZooKeeper");
+            let cure = "set a valid port, or set admin.enableServer=false";
+            // The settings treat a value outside the port range as "admin server disabled".
             Some(Checked::Adjusted(Value::Int(-1), what, cure.to_owned()))
         }
         Kind::Host if key.id() == "admin.serverAddress" => {
             let what =
-                format!("\"{}\" is no address: the admin server does not run, as in ZooKeeper", clip(text));
-            Some(Checked::Adjusted(Value::Text(text.to_owned()), what, "write an address".to_owned()))
+                format!("\"{}\" is not a valid address, so the admin server is not started, as in ZooKeeper", clip(text));
+            Some(Checked::Adjusted(Value::Text(text.to_owned()), what, "use a host name or an IP address".to_owned()))
         }
-        Kind::Int { .. } => Some(unset(key, "not a number that it takes", text)),
+        Kind::Int { .. } => Some(unset(key, "not a valid number for this key", text)),
         Kind::Float(min, max) => match text.parse::<f64>() {
             Ok(n) if key.id() != "snapshotSizeFactor" && !n.is_nan() => {
-                let cure = format!("write a number from {min} to {max}");
+                let cure = format!("use a number from {min} to {max}");
                 Some(clamped(text, Value::Float(n.clamp(min, max)), cure))
             }
             Err(_) if key.status == Status::Works && key.id() != "snapshotSizeFactor" => None,
-            _ => Some(unset(key, "not a number that it takes", text)),
+            _ => Some(unset(key, "not a valid number for this key", text)),
         },
         Kind::Word { .. } => word(key, text),
         Kind::Path if text.is_empty() => {
-            let what = "an empty path counts as none, as in ZooKeeper";
-            Some(Checked::Unset(what.to_owned(), "drop the line".to_owned()))
+            let what = "an empty path is treated as unset, as in ZooKeeper";
+            Some(Checked::Unset(what.to_owned(), "remove the line".to_owned()))
         }
         _ => None,
     }
 }
 
+/// Interprets a value of a boolean key that is neither `true` nor `false`.
 fn switch(key: &Key, text: &str) -> Checked {
     let id = key.id();
-    // Quotes and a comment change nothing about what is meant.
+    // Ignore surrounding quotes and a trailing comment when deciding what the operator meant.
     let word = text.split_whitespace().next().unwrap_or_default().trim_matches(['"', '\'']);
     let says_no = NO.iter().any(|no| no.eq_ignore_ascii_case(word));
+    // ZooKeeper disables its admin server only for `false`, so any other word leaves it running.
     if id == "admin.enableServer" {
-        return counts_as(text, Value::Bool(true), "the admin server runs", "write false to switch it off");
+        return counts_as(text, Value::Bool(true), "the admin server is enabled", "use false to disable it");
     }
     let is_protection = PROTECTIONS.contains(&id);
     if is_protection && text.is_empty() {
-        let what = format!("an empty value counts as {}: nothing is said", key.default);
-        return Checked::Unset(what, "drop the line".to_owned());
+        let what = format!("the value is empty, so the default ({}) is used", key.default);
+        return Checked::Unset(what, "remove the line".to_owned());
     }
     if is_protection && !says_no {
         let text = clip(text);
         let what = format!(
-            "\"{text}\" counts as true here, though ZooKeeper takes it for false and protects nothing"
+            "\"{text}\" is treated as true, whereas ZooKeeper treats it as false and leaves this \
+             security feature disabled"
         );
-        let cure = "write true, or false to go on without";
+        let cure = "use true, or false to keep the feature disabled";
         return Checked::Adjusted(Value::Bool(true), what, cure.to_owned());
     }
-    counts_as(text, Value::Bool(false), "", "write true or false")
+    counts_as(text, Value::Bool(false), "", "use true or false")
 }
 
+/// Interprets an unknown word for a key that takes one of a fixed set of words.
 fn word(key: &Key, text: &str) -> Option<Checked> {
     let (value, means) = match key.id() {
         "skipACL" => ("no", "ACLs are checked"),
-        "forceSync" => ("yes", "the log is synced"),
-        "leaderServes" => ("yes", "a leader takes clients"),
-        "snapshot.compression.method" => return Some(unset(key, "not a known method", text)),
-        _ if matches!(key.status, Status::NoMeaning(_)) => return Some(unset(key, "not a known word", text)),
+        "forceSync" => ("yes", "the transaction log is synced to disk"),
+        "leaderServes" => ("yes", "the leader accepts client connections"),
+        "snapshot.compression.method" => return Some(unset(key, "not a known compression method", text)),
+        _ if matches!(key.status, Status::NoMeaning(_)) => return Some(unset(key, "not one of the allowed values", text)),
         _ => return None,
     };
-    Some(counts_as(text, Value::Text(value.to_owned()), means, &format!("write {value}")))
+    Some(counts_as(text, Value::Text(value.to_owned()), means, &format!("use {value}")))
 }
 
-/// A value in the place of a text.
+/// Substitutes `value` for `text`, with a warning. `means` describes the consequence and may be empty.
 fn counts_as(text: &str, value: Value, means: &str, cure: &str) -> Checked {
     let colon = if means.is_empty() { "" } else { ": " };
-    let what = format!("\"{}\" counts as {value}, as in ZooKeeper{colon}{means}", clip(text));
+    let what = format!("\"{}\" is treated as {value}, as in ZooKeeper{colon}{means}", clip(text));
     Checked::Adjusted(value, what, cure.to_owned())
 }
 
-/// The nearest number within the range of a key.
+/// Substitutes `value`, the nearest number within the key's range, with a warning.
 fn clamped(text: &str, value: Value, cure: String) -> Checked {
-    let what = format!("\"{}\" counts as {value}", clip(text));
+    let what = format!("\"{}\" is out of range, so {value} is used", clip(text));
     Checked::Adjusted(value, what, cure)
 }
 
-/// A text that counts as if the line were not there.
+/// Ignores the setting so that the key's default applies, with a warning. `why` says what is wrong with
+/// `text`.
 fn unset(key: &Key, why: &str, text: &str) -> Checked {
     let default = match key.default.strip_prefix("= ").unwrap_or(key.default) {
         "" => "none",
         words => words,
     };
     let what = match text {
-        "" => format!("an empty value counts as {default}, as in ZooKeeper"),
-        _ => format!("\"{}\" is {why}: {default} is used", clip(text)),
+        "" => format!("the value is empty, so the default ({default}) is used, as in ZooKeeper"),
+        _ => format!("\"{}\" is {why}, so the default ({default}) is used", clip(text)),
     };
     let cure = match (text, key.unit, key.kind) {
-        ("", ..) => "drop the line".to_owned(),
-        (_, "" | "port", Kind::Int { .. }) => "write a number".to_owned(),
-        (_, unit, Kind::Int { .. }) => format!("write a number of {unit} without a unit"),
-        _ => "drop the line, or write a value that it takes".to_owned(),
+        ("", ..) => "remove the line".to_owned(),
+        (_, "" | "port", Kind::Int { .. }) => "use a valid number".to_owned(),
+        (_, unit, Kind::Int { .. }) => format!("give the value in {unit}, without a unit suffix"),
+        _ => "use a valid value, or remove the line".to_owned(),
     };
     Checked::Unset(what, cure)
 }

@@ -1,9 +1,14 @@
-//! From a request to settings, findings and a report on every key.
+//! The configuration loader.
+//!
+//! [`load`] collects settings from all sources, picks the one that takes precedence for each key, and
+//! validates its value. It then reads the files that the settings refer to (the dynamic configuration, `myid`
+//! and the JAAS file) and checks the rules that involve several keys. It continues after an error, so that
+//! the operator sees all problems at once.
 //!
 //! # Invariants
 //!
-//! * Settings exist exactly when no finding is an error.
-//! * Of several settings of one key, one wins and the others are reported.
+//! * The result contains settings if and only if no finding is an error.
+//! * If a key is set more than once, one setting takes effect and the others are reported as overridden.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -29,29 +34,31 @@ use super::tls_rules;
 use super::value_lints;
 use super::values::{Checked, Value, default_of};
 
-/// What came of a request.
+/// The result of loading a configuration.
 #[derive(Debug, Default)]
 pub struct Loaded {
-    /// The settings, if nothing stops the start.
+    /// The settings, or `None` if any finding is an error.
     pub settings: Option<Settings>,
-    /// Everything worth saying.
+    /// All errors, warnings and notes.
     pub findings: Findings,
-    /// What became of every setting.
+    /// A report on how each setting was treated.
     pub keys: Vec<KeyReport>,
-    /// JVM flags that mean nothing here.
+    /// JVM flags that have no effect in Oxkeeper.
     pub ignored_flags: Vec<IgnoredFlag>,
-    /// The level in `ZOO_LOG4J_PROP`, if that is set.
+    /// The log level from `ZOO_LOG4J_PROP`, if that variable is set.
     pub log_level: Option<String>,
-    /// The JAAS file, if one is named and readable.
+    /// The parsed JAAS file, if one is configured and could be parsed.
     pub jaas: Option<Arc<Jaas>>,
-    /// Data directory and log directory, whatever else is wrong.
+    /// The data directory and the transaction log directory. These are available even if the configuration
+    /// has errors.
     pub directories: Option<(PathBuf, PathBuf)>,
 }
 
-/// Unknown keys that get a neighbour looked up; a file with more is not a zoo.cfg.
+/// The number of unknown keys for which a spelling suggestion is computed. This bounds the work if the file
+/// is not a zoo.cfg at all.
 const SUGGESTIONS: usize = 100;
 
-/// Loads a configuration. Never fails: what is wrong stands in the findings.
+/// Loads and validates a configuration. This never fails; problems are reported as findings in the result.
 pub fn load(request: &Request, files: &dyn Files) -> Loaded {
     let mut loader = Loader {
         files,
@@ -62,7 +69,8 @@ pub fn load(request: &Request, files: &dyn Files) -> Loaded {
     };
     let mut collected = Collected::gather(request, files, &mut loader.out.findings);
     if matches!(request.invocation, Invocation::File(_)) && collected.raws.is_empty() {
-        // Unreadable or empty: further findings would only hide the first.
+        // No settings could be read. Further findings, such as a missing `dataDir`, would only distract from
+        // the real error.
         if loader.out.findings.has_errors() {
             return loader.out;
         }
@@ -76,9 +84,11 @@ pub fn load(request: &Request, files: &dyn Files) -> Loaded {
     let storage = &settings.storage;
     loader.out.directories =
         loader.given.has("dataDir").then(|| (storage.data_dir.clone(), storage.data_log_dir.clone()));
+    // The rules below need the member list and this server's id.
     loader.members(request, &collected.raws, &mut settings);
     loader.my_id(&mut settings);
     rules::check_all(&loader.given, &mut settings, &mut loader.out.findings);
+    // This must follow the rules, because it downgrades some of their errors to warnings.
     tls_rules::relax(&settings, &mut loader.out.findings, &mut loader.out.keys);
     loader.jaas(&collected, &mut settings);
     settings.secret_files = secret_files::named(&loader.out, &settings);
@@ -92,20 +102,25 @@ pub fn load(request: &Request, files: &dyn Files) -> Loaded {
 struct Loader<'a> {
     files: &'a dyn Files,
     out: Loaded,
+    /// The validated values of the settings that take effect.
     given: ParsedValues,
+    /// Unknown keys and their values, by system property name.
     unknown: BTreeMap<String, Secret>,
+    /// Known keys and their values with secrets masked, by system property name.
     written: BTreeMap<String, String>,
 }
 
-/// A setting with its row.
+/// A setting together with its entry in the key table.
 struct Known<'a> {
     raw: &'a Raw,
     key: &'static Key,
+    /// Whether the setting uses an unprefixed property that applies only if the `zookeeper.` form is not set.
     fallback: bool,
 }
 
 impl Loader<'_> {
-    /// Sorts settings by key, picks the winners and checks them.
+    /// Groups the settings by key, and validates the one that takes precedence in each group. `raws` must be
+    /// ordered from lowest to highest precedence.
     fn take_all(&mut self, raws: &[Raw]) {
         let mut by_id: BTreeMap<String, Vec<Known>> = BTreeMap::new();
         for raw in raws {
@@ -117,7 +132,8 @@ impl Loader<'_> {
             }
         }
         for (id, mut all) in by_id {
-            // Stable: of equals the last, which is the strongest.
+            // Move fallback properties to the front. The sort is stable, so the last element is the regular
+            // setting with the highest precedence, if there is one.
             all.sort_by_key(|k| !k.fallback);
             let Some(winner) = all.pop() else { continue };
             for loser in &all {
@@ -125,6 +141,7 @@ impl Loader<'_> {
             }
             self.take(id, &winner);
         }
+        // The settings were processed by key, but the operator expects them in file order.
         self.out.keys.sort_by(|a, b| (&a.source, a.line).cmp(&(&b.source, b.line)));
         self.out.findings.0.sort_by(|a, b| (&a.source, a.line).cmp(&(&b.source, b.line)));
     }
@@ -132,14 +149,17 @@ impl Loader<'_> {
     fn overridden(&mut self, loser: &Known, winner: &Known) {
         let (raw, by) = (loser.raw, &winner.raw.place);
         let name = raw.name.text();
-        // A limit that only stands for the missing argument is nobody's setting.
+        // With positional arguments, `maxClientCnxns=0` is added implicitly. The operator did not write that
+        // setting, so it is not reported as overridden.
         if raw.place == *by && raw.place.line.is_none() && matches!(raw.name, Name::Key(_)) {
             return;
         }
         if raw.text != winner.raw.text {
-            let what = format!("overridden by {by}");
+            let what = format!("this setting is overridden by {by}");
+            // A conflict within one source is probably a mistake. Overriding from another source is usually
+            // intended.
             if raw.place.source == by.source {
-                self.out.findings.warn(&raw.place, name, what, "keep one of them");
+                self.out.findings.warn(&raw.place, name, what, "remove one of the two");
             } else {
                 self.out.findings.note(&raw.place, name, what, "");
             }
@@ -148,15 +168,17 @@ impl Loader<'_> {
         self.out.keys.push(KeyReport::new(name, &raw.text, &raw.place, Some(loser.key), verdict));
     }
 
-    /// Checks a winner and takes its value.
+    /// Validates the setting that takes precedence for a key, and stores it unless it is invalid.
     fn take(&mut self, id: String, known: &Known) {
         let Known { raw, key, .. } = known;
         let (name, place) = (raw.name.text(), &raw.place);
         let findings = &mut self.out.findings;
         if key.kind == Kind::Path && raw.lost_backslash {
-            let cure = "write / between directories, or \\\\ for a backslash";
-            findings.warn(place, name, "a backslash is an escape here and was dropped", cure);
+            let cure = "separate directories with /, or write \\\\ for a literal backslash";
+            findings.warn(place, name, "a backslash in the path was read as an escape character and removed", cure);
         }
+        // Quotes or a trailing comment are the likely cause of an invalid value, so their remedy replaces the
+        // generic one.
         let habit = value_lints::of(key.kind, &raw.text);
         let with_habit = |cure: String| habit.map_or(cure, |(why, cure)| format!("{why}: {cure}"));
         let value = match java_values::take(key, &raw.text) {
@@ -183,7 +205,8 @@ impl Loader<'_> {
         self.keep(id, known, value);
     }
 
-    /// Keeps the value of a key, or its default where the text counts as none.
+    /// Records a setting and reports how it is treated. `value` is `None` if the setting is ignored and the
+    /// default applies.
     fn keep(&mut self, id: String, known: &Known, value: Option<Value>) {
         let Known { raw, key, .. } = known;
         let (name, place) = (raw.name.text(), &raw.place);
@@ -199,7 +222,7 @@ impl Loader<'_> {
         let verdict = Verdict::of(key.status, value.as_ref().is_none_or(|value| *value == default));
         if let Verdict::Refused { why } = &verdict {
             let what = format!("refused: {why}");
-            self.out.findings.error(place, name, what, "drop it");
+            self.out.findings.error(place, name, what, "remove this setting");
         }
         let mut line = self.line(known, verdict);
         let used = match &value {
@@ -220,7 +243,8 @@ impl Loader<'_> {
         KeyReport::new(raw.name.text(), &raw.text, &raw.place, Some(known.key), verdict)
     }
 
-    /// Settings that a rule between keys found wrong get that as their verdict.
+    /// Marks a setting as invalid in its report if a later check, such as a rule that involves several keys,
+    /// raised an error for it.
     fn mark_wrong(&mut self) {
         for error in self.out.findings.errors() {
             let named = |k: &&mut KeyReport| {
@@ -234,7 +258,8 @@ impl Loader<'_> {
         }
     }
 
-    /// A setting without a row: kept as a property with one warning.
+    /// Handles a setting that is not in the key table. It is kept as a property, and causes one warning
+    /// unless it appears to be meant for the JVM.
     fn unknown_key(&mut self, raw: &Raw) {
         let name = raw.name.text();
         let near = if self.unknown.len() < SUGGESTIONS { suggest::neighbour(&raw.name) } else { None };
@@ -242,24 +267,27 @@ impl Loader<'_> {
             Name::Key(key) => Some(format!("{PREFIX}{key}")),
             Name::Property(p) => p.starts_with(PREFIX).then(|| p.clone()),
         };
+        // A property without the `zookeeper.` prefix probably belongs to the JVM or a library, unless it
+        // looks like a misspelled key.
         let Some(property) = ours.or_else(|| near.as_ref().map(|_| name.to_owned())) else {
-            let why = "a property of the Java virtual machine or its libraries".to_owned();
+            let why = "this property is meant for the JVM or a Java library".to_owned();
             let report = KeyReport::new(name, &raw.text, &raw.place, None, Verdict::NoMeaning { why });
             self.out.keys.push(report);
             return;
         };
         let cure = match (&near, value_lints::odd_character(name)) {
-            (_, Some(odd)) => format!("{odd}: type the line again"),
+            (_, Some(odd)) => format!("{odd}: retype the line"),
             (Some(near), None) => format!("did you mean {near}?"),
-            (None, None) => "drop it".to_owned(),
+            (None, None) => "remove it".to_owned(),
         };
-        self.out.findings.warn(&raw.place, name, "unknown key, it has no effect", cure);
+        self.out.findings.warn(&raw.place, name, "this key is unknown and has no effect", cure);
         let verdict = Verdict::Unknown { nearest: near };
         self.out.keys.push(KeyReport::new(name, &raw.text, &raw.place, None, verdict));
         self.unknown.insert(property, Secret::new(raw.text.as_str()));
     }
 
-    /// Members out of zoo.cfg or out of the dynamic configuration file.
+    /// Reads the ensemble's members from the dynamic configuration file if one is configured, and from
+    /// zoo.cfg otherwise.
     fn members(&mut self, request: &Request, raws: &[Raw], settings: &mut Settings) {
         let multi = settings.quorum.multi_address_enabled;
         let own =
@@ -274,7 +302,7 @@ impl Loader<'_> {
         };
         for raw in own.filter(|raw| raw.name.text() != "version") {
             let cure = format!("move it to {}", path.display());
-            let what = "must stand in the dynamic configuration file";
+            let what = "this line belongs in the dynamic configuration file, because dynamicConfigFile is set";
             self.out.findings.error(&raw.place, raw.name.text(), what, cure);
         }
         let Some(entries) = read_properties(&path, self.files, &mut self.out.findings) else { return };
@@ -283,7 +311,8 @@ impl Loader<'_> {
         self.next_configuration(request, settings, multi);
     }
 
-    /// A dynamic configuration file: nothing but members, and no version inside.
+    /// Parses a dynamic configuration file. It may contain only server, group and weight lines, because its
+    /// version is part of the file name.
     fn dynamic(&mut self, path: &Path, entries: &[Entry], multi: bool) -> Ensemble {
         let source = path.display().to_string();
         let mut placed = Vec::new();
@@ -291,8 +320,8 @@ impl Loader<'_> {
             let place = Place::line(&source, entry.line);
             match quorum::kind_of(&entry.key) {
                 Some(quorum::Entry::Version) => {
-                    let cure = "the version stands in the name of the file";
-                    self.out.findings.error(&place, "version", "not allowed in this file", cure);
+                    let cure = "remove the line; the version is taken from the file name";
+                    self.out.findings.error(&place, "version", "a dynamic configuration file must not contain a version line", cure);
                 }
                 Some(_) => {
                     if let Some(row) = keys::by_name(&entry.key) {
@@ -303,23 +332,25 @@ impl Loader<'_> {
                     placed.push((entry, place));
                 }
                 None => {
-                    let cure = "only server, group and weight lines stand in this file";
-                    self.out.findings.error(&place, &entry.key, "not allowed in this file", cure);
+                    let cure = "keep only server, group and weight lines in this file";
+                    self.out.findings.error(&place, &entry.key, "this key is not allowed in a dynamic configuration file", cure);
                 }
             }
         }
         let entries = placed.iter().map(|(e, place)| (e.key.as_str(), e.value.as_str(), place));
         let ensemble = Ensemble::read(entries, multi, &mut self.out.findings);
         if ensemble.members.is_empty() && !self.out.findings.errors().any(|error| error.source == source) {
-            // A member whose file was cut would serve alone, with a history of its own.
-            let what = "no server line stands in it";
-            let cure = "write the ensemble's server lines, or drop dynamicConfigFile for a single server";
+            // If the file had been truncated, the member would start as a standalone server and diverge from
+            // its ensemble.
+            let what = "the dynamic configuration file has no server lines";
+            let cure = "add the ensemble's server lines, or remove dynamicConfigFile to run a standalone server";
             self.out.findings.error(&Place::whole(&source), "", what, cure);
         }
         ensemble
     }
 
-    /// `<zoo.cfg>.dynamic.next`: proposed, not yet committed when the server stopped.
+    /// Reads `<zoo.cfg>.dynamic.next` if it exists. That file holds a configuration that was proposed but not
+    /// yet committed when the server stopped.
     fn next_configuration(&mut self, request: &Request, settings: &mut Settings, multi: bool) {
         let Invocation::File(config) = &request.invocation else { return };
         let mut name = config.clone().into_os_string();
@@ -335,7 +366,7 @@ impl Loader<'_> {
         settings.quorum.last_seen = Some(Ensemble::read(entries, multi, &mut self.out.findings));
     }
 
-    /// The `myid` file: its first line is the server id.
+    /// Reads the server id from the first line of the `myid` file.
     fn my_id(&mut self, settings: &mut Settings) {
         if settings.storage.data_dir.as_os_str().is_empty() {
             return;
@@ -347,15 +378,17 @@ impl Loader<'_> {
             Ok(Some(bytes)) => {
                 let number = decode_text(&bytes).map_err(|bad| bad.explain()).and_then(|text| {
                     let first = text.lines().next().unwrap_or_default().trim();
+                    // ZooKeeper stores server ids in a signed 64-bit integer.
                     let id = first.parse().ok().filter(|&id: &u64| i64::try_from(id).is_ok());
-                    id.ok_or(("not the number of a server".to_owned(), "write a number such as 1"))
+                    id.ok_or(("the file does not contain a valid server id".to_owned(), "put a number such as 1 on its first line"))
                 });
                 match number {
                     Ok(id) => settings.quorum.my_id = Some(id),
                     Err((what, cure)) if settings.quorum.is_distributed() => {
                         self.out.findings.error(&place, "", what, cure);
                     }
-                    // A package's placeholder does not keep a single server from starting.
+                    // A standalone server needs no id, so a placeholder installed by a package must not
+                    // prevent it from starting.
                     Err((what, cure)) => self.out.findings.warn(&place, "", what, cure),
                 }
             }
@@ -363,12 +396,12 @@ impl Loader<'_> {
                 &place,
                 "",
                 why,
-                "check dataDir, and that the server's user may read it",
+                "check that dataDir is correct and that the server's user can read it",
             ),
         }
     }
 
-    /// The JAAS file, if one is named.
+    /// Reads and checks the JAAS file, if one is configured.
     fn jaas(&mut self, collected: &Collected, settings: &mut Settings) {
         const KEY: &str = "java.security.auth.login.config";
         let Some(path) = &settings.auth.login_config else { return };
@@ -377,13 +410,13 @@ impl Loader<'_> {
         let bytes = match self.files.read(path, CONFIG_MAX_BYTES) {
             Ok(Some(bytes)) => bytes,
             Ok(None) => {
-                let what = format!("there is no file {}", path.display());
-                findings.error(&named, KEY, what, "give the path of the JAAS file");
+                let what = format!("the file {} does not exist", path.display());
+                findings.error(&named, KEY, what, "set this key to the path of the JAAS file");
                 return;
             }
             Err(why) => {
                 let what = format!("{}: {why}", path.display());
-                findings.error(&named, KEY, what, "make it readable for the user the server runs as");
+                findings.error(&named, KEY, what, "make the file readable by the server's user");
                 return;
             }
         };
@@ -404,8 +437,8 @@ impl Loader<'_> {
                 self.out.jaas.clone_from(&settings.jaas);
             }
             Err(bad) => {
-                let what = format!("expected {}", bad.what);
-                findings.error(&Place::line(&source, bad.line), "", what, "correct the JAAS file");
+                let what = format!("the JAAS file is invalid: expected {}", bad.what);
+                findings.error(&Place::line(&source, bad.line), "", what, "correct the JAAS file at this line");
             }
         }
     }

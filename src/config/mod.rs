@@ -1,9 +1,14 @@
-//! One table of keys; zoo.cfg, properties, JAAS text in; typed settings and findings out.
+//! Parses and validates the server's configuration.
+//!
+//! The inputs are zoo.cfg, Java system properties (from the command line, the environment or files such as
+//! `java.env`), the dynamic configuration file, `myid` and the JAAS file. [`load()`] checks every setting
+//! against the key table in [`keys`]. It returns typed [`Settings`] together with [`Findings`], the errors,
+//! warnings and notes to show to the operator.
 //!
 //! # Invariants
 //!
-//! * Pure: whatever has to be read is read by the caller.
-//! * No secret is printed by any type of this module.
+//! * This module does no I/O. The caller supplies the environment and a way to read files.
+//! * No type in this module prints a secret.
 
 mod credentials;
 pub mod describe;

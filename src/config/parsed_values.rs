@@ -1,9 +1,7 @@
-//! The values that were given, with the table's defaults behind them.
+//! Validated configuration values, with typed accessors that fall back to the defaults in the key table.
 //!
-//! # Invariants
-//!
-//! * Every value passed its row's checks, so reading one cannot fail; what nobody gave
-//!   is the table's default.
+//! Each value has been checked against its entry in the key table before it is inserted, so the accessors
+//! cannot fail.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,29 +12,31 @@ use super::keys;
 use super::secret::Secret;
 use super::values::{Value, default_of};
 
-/// Values by the id of their row; families by their whole key.
+/// The explicitly configured values, indexed by key id. A member of a key family, such as `server.1`, is
+/// indexed by its full name.
 #[derive(Debug, Clone, Default)]
 pub struct ParsedValues {
     values: BTreeMap<String, (Value, Place)>,
 }
 
 impl ParsedValues {
-    /// Takes a checked value.
+    /// Stores a validated value.
     pub fn insert(&mut self, id: String, value: Value, place: Place) {
         self.values.insert(id, (value, place));
     }
 
-    /// Whether somebody gave it.
+    /// Returns whether the key was set explicitly.
     pub fn has(&self, id: &str) -> bool {
         self.values.contains_key(id)
     }
 
-    /// Where it was given.
+    /// Returns where the key was set.
     pub fn place(&self, id: &str) -> Option<&Place> {
         self.values.get(id).map(|(_, place)| place)
     }
 
-    /// Keys of a family: what stands behind `prefix`, with its text.
+    /// Iterates over the text values whose keys start with `prefix`. Each item is the rest of the key and the
+    /// value.
     pub fn family(&self, prefix: &str) -> impl Iterator<Item = (&str, &str)> {
         let in_family = self.values.iter().filter_map(move |(id, (value, _))| {
             let Value::Text(text) = value else {
@@ -52,23 +52,23 @@ impl ParsedValues {
             Some((value, _)) => Some(value.clone()),
             None => {
                 let row = keys::by_id(id);
-                debug_assert!(row.is_some(), "{id} has no row");
+                debug_assert!(row.is_some(), "{id} is not in the key table");
                 row.and_then(default_of)
             }
         }
     }
 
-    /// A switch.
+    /// Returns a boolean value.
     pub fn flag(&self, id: &str) -> bool {
         match self.value(id) {
             Some(Value::Bool(v)) => v,
-            // A yes-or-no word.
+            // Some keys, such as `forceSync`, take `yes` or `no` instead.
             Some(Value::Text(word)) => word == "yes",
             _ => false,
         }
     }
 
-    /// An integer.
+    /// Returns an integer value, or 0 if there is none.
     pub fn int(&self, id: &str) -> i64 {
         match self.value(id) {
             Some(Value::Int(v)) => v,
@@ -76,32 +76,32 @@ impl ParsedValues {
         }
     }
 
-    /// An integer that its row bounds from 0 to at most 32 bits.
+    /// Returns an integer value, clamped to the range of `u32`.
     pub fn number(&self, id: &str) -> u32 {
         u32::try_from(self.int(id).max(0)).unwrap_or(u32::MAX)
     }
 
-    /// A number of bytes or of milliseconds that its row bounds from 0.
+    /// Returns an integer value as a `u64`. Negative values become 0.
     pub fn long(&self, id: &str) -> u64 {
         u64::try_from(self.int(id)).unwrap_or(0)
     }
 
-    /// A size in memory.
+    /// Returns an integer value as a `usize`. Negative values become 0.
     pub fn size(&self, id: &str) -> usize {
         usize::try_from(self.int(id)).unwrap_or(0)
     }
 
-    /// An integer whose 0 and negative values mean "off".
+    /// Returns a positive integer value, or `None` for zero and negative values, which mean "disabled".
     pub fn limit(&self, id: &str) -> Option<u32> {
         Some(self.number(id)).filter(|&n| n > 0)
     }
 
-    /// A time interval whose 0 and negative values mean "off".
+    /// Returns a time interval, or `None` for zero and negative values, which mean "disabled".
     pub fn interval(&self, id: &str) -> Option<Duration> {
         super::interval::parse(&self.word(id)).filter(|interval| !interval.is_zero())
     }
 
-    /// A port; `None` when it is neither given nor has a default.
+    /// Returns a port, or `None` if the key has no value or the value is outside the port range.
     pub fn port(&self, id: &str) -> Option<u16> {
         match self.value(id) {
             Some(Value::Int(v)) => u16::try_from(v).ok(),
@@ -109,7 +109,7 @@ impl ParsedValues {
         }
     }
 
-    /// A number with a fraction.
+    /// Returns a floating-point value.
     pub fn float(&self, id: &str) -> f64 {
         match self.value(id) {
             Some(Value::Float(v)) => v,
@@ -117,7 +117,7 @@ impl ParsedValues {
         }
     }
 
-    /// A text; `None` when it is unset or empty.
+    /// Returns a string value, or `None` if it is unset or empty.
     pub fn text(&self, id: &str) -> Option<String> {
         match self.value(id) {
             Some(Value::Text(text)) if !text.is_empty() => Some(text),
@@ -125,7 +125,7 @@ impl ParsedValues {
         }
     }
 
-    /// A text whose row has a default.
+    /// Returns a string value, which is empty if the key is unset and has no default.
     pub fn word(&self, id: &str) -> String {
         self.text(id).unwrap_or_default()
     }
@@ -138,7 +138,7 @@ impl ParsedValues {
         self.text(id).map(Secret::new)
     }
 
-    /// Texts between commas, empty ones left out.
+    /// Splits a value at commas, trims the items and omits empty ones.
     pub fn list(&self, id: &str) -> Vec<String> {
         let text = self.word(id);
         text.split(',').map(str::trim).filter(|t| !t.is_empty()).map(str::to_owned).collect()

@@ -1,31 +1,33 @@
-//! Java's properties format (`java.util.Properties.load`), with line numbers.
+//! Parses Java's properties format (`java.util.Properties.load`) and records line numbers.
 //!
-//! Comments start with `#` or `!`; a key ends at the first unescaped blank, `=` or
-//! `:`; a backslash at the end of a line continues it; `\uXXXX`, `\t`, `\n`, `\r`,
-//! `\f` are escapes and any other escaped character stands for itself. Text is
-//! taken as UTF-8 if it is, else as ISO-8859-1 (Java knows only the latter); UTF-16 is refused by name.
+//! Comments start with `#` or `!`. A key ends at the first unescaped whitespace, `=` or `:`. A backslash at
+//! the end of a line continues the entry on the next line. `\uXXXX`, `\t`, `\n`, `\r` and `\f` are escape
+//! sequences, and a backslash before any other character is dropped.
+//!
+//! The input is decoded as UTF-8 if it is valid UTF-8, and otherwise as ISO-8859-1, which is the only
+//! encoding that Java uses for this format. UTF-16 is detected and rejected with a specific error.
 //!
 //! # Invariants
 //!
-//! * Total: any bytes give entries or one error; work and memory are linear in the
-//!   text, which is bounded by [`CONFIG_MAX_BYTES`].
-//! * Entries keep the order of the file; duplicates are kept (the last one counts).
+//! * Parsing never panics. Time and memory are linear in the input, which is limited to [`CONFIG_MAX_BYTES`].
+//! * Entries are returned in file order, including duplicates. The caller lets the last duplicate take
+//!   effect.
 
 use crate::limits::CONFIG_MAX_BYTES;
 
-/// One `key=value`.
+/// One `key=value` entry.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Line its logical line starts on, from 1.
+    /// The line on which the entry starts, counting from 1.
     pub line: usize,
-    /// Line it ends on: a later one where backslashes continue it.
+    /// The line on which the entry ends. This differs from `line` if backslashes continue the entry.
     pub last_line: usize,
-    /// Key, unescaped, blanks around it cut (as ZooKeeper does after loading).
+    /// The unescaped key, trimmed as ZooKeeper trims it after loading.
     pub key: String,
-    /// Value, unescaped, blanks around it cut.
+    /// The unescaped and trimmed value.
     pub value: String,
-    /// A backslash before an ordinary letter was dropped, or made a control
-    /// character: the sign of a Windows path written without doubling.
+    /// Whether a backslash before a letter or digit in the value was dropped or produced a control character.
+    /// This usually indicates a Windows path whose backslashes were not doubled.
     pub lost_backslash: bool,
 }
 
@@ -36,19 +38,20 @@ impl std::fmt::Debug for Entry {
     }
 }
 
-/// Why a text is not a properties file.
+/// The reason why a file could not be parsed as a properties file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BadProperties {
-    /// Larger than [`CONFIG_MAX_BYTES`].
+    /// The file is larger than [`CONFIG_MAX_BYTES`].
     TooLarge(usize),
-    /// `\u` without four hexadecimal digits, on this line.
+    /// The entry on this line has a `\u` that is not followed by four hexadecimal digits.
     BadEscape(usize),
-    /// Saved as UTF-16, as some editors do: neither ZooKeeper nor its scripts read that.
+    /// The file is encoded as UTF-16, which some editors produce. Neither ZooKeeper nor its scripts can read
+    /// that.
     Utf16,
 }
 
 impl BadProperties {
-    /// The line it is about, if one.
+    /// Returns the line of the error, if it concerns a single line.
     pub fn line(&self) -> Option<usize> {
         match self {
             BadProperties::BadEscape(line) => Some(*line),
@@ -56,28 +59,29 @@ impl BadProperties {
         }
     }
 
-    /// What is wrong, and the cure.
+    /// Returns a message and a remedy for the operator.
     pub fn explain(&self) -> (String, &'static str) {
         match self {
             BadProperties::TooLarge(size) => (
-                format!("{size} bytes or more, where a configuration has at most {CONFIG_MAX_BYTES}"),
-                "give the path of a configuration",
+                format!("the file has at least {size} bytes, but a configuration file may have at most \
+                     {CONFIG_MAX_BYTES}"),
+                "check that this is the path of a configuration file",
             ),
             BadProperties::BadEscape(_) => (
-                "a broken \\u escape".to_owned(),
-                "write four hexadecimal digits behind it, or \\\\u for a backslash and a u",
+                "the line contains an invalid \\u escape".to_owned(),
+                "follow \\u with four hexadecimal digits, or write \\\\u for a literal backslash and u",
             ),
-            BadProperties::Utf16 => ("saved as UTF-16".to_owned(), "save it as UTF-8"),
+            BadProperties::Utf16 => ("the file is encoded as UTF-16".to_owned(), "save it as UTF-8"),
         }
     }
 }
 
-/// Reads a properties text.
+/// Parses a properties file.
 ///
 /// # Errors
 ///
-/// [`BadProperties`] for a text that is too large or has a broken `\u` escape
-/// (where Java throws, too).
+/// Returns [`BadProperties`] if the file is too large, is encoded as UTF-16, or has an invalid `\u` escape.
+/// Java also throws in the last case.
 pub fn parse_properties(bytes: &[u8]) -> Result<Vec<Entry>, BadProperties> {
     let text = decode_text(bytes)?;
     let mut entries = Vec::new();
@@ -92,7 +96,8 @@ pub fn parse_properties(bytes: &[u8]) -> Result<Vec<Entry>, BadProperties> {
         let mut goes_on = ends_in_backslash(first);
         while goes_on {
             logical.pop();
-            // A lone backslash leaves Java at the start of a line as before.
+            // After a line that holds only a backslash, Java treats the next line as the start of a new
+            // entry, so that line may be a comment.
             if logical.is_empty() && !lines.rest.is_empty() {
                 break;
             }
@@ -109,12 +114,13 @@ pub fn parse_properties(bytes: &[u8]) -> Result<Vec<Entry>, BadProperties> {
     Ok(entries)
 }
 
-/// Bytes of a configuration file as text: UTF-8 (a byte order mark is dropped), else
-/// ISO-8859-1.
+/// Decodes a configuration file as UTF-8, or as ISO-8859-1 if it is not valid UTF-8. A byte order mark is
+/// removed.
 ///
 /// # Errors
 ///
-/// [`BadProperties::TooLarge`] past [`CONFIG_MAX_BYTES`], and [`BadProperties::Utf16`].
+/// Returns [`BadProperties::TooLarge`] if the file exceeds [`CONFIG_MAX_BYTES`], and [`BadProperties::Utf16`]
+/// if it is encoded as UTF-16.
 pub fn decode_text(bytes: &[u8]) -> Result<String, BadProperties> {
     if bytes.len() > CONFIG_MAX_BYTES {
         return Err(BadProperties::TooLarge(bytes.len()));
@@ -126,12 +132,13 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, BadProperties> {
     })
 }
 
-/// Length of the byte order mark that a text in UTF-8 begins with: 0 without one.
+/// Returns the length of the UTF-8 byte order mark at the start of a file, or 0 if there is none.
 ///
 /// # Errors
 ///
-/// [`BadProperties::Utf16`] by its mark, either way round, or by the zero beside its first letter: no text in UTF-8
-/// begins so.
+/// Returns [`BadProperties::Utf16`] if the file starts with a UTF-16 byte order mark, or if one of its first
+/// two bytes is zero. The latter is how an ASCII character looks in UTF-16, and does not occur in a UTF-8
+/// text file.
 pub fn byte_order_mark(start: &[u8]) -> Result<usize, BadProperties> {
     match start {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] => Err(BadProperties::Utf16),
@@ -140,7 +147,8 @@ pub fn byte_order_mark(start: &[u8]) -> Result<usize, BadProperties> {
     }
 }
 
-/// Lines ended by LF, CR or CRLF, numbered from 1.
+/// Iterates over lines that end with LF, CR or CRLF, numbered from 1. Java's documentation calls these
+/// "natural lines".
 struct NaturalLines<'a> {
     rest: &'a str,
     number: usize,
@@ -170,11 +178,13 @@ fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\x0c')
 }
 
-/// Whether a line goes on: it ends in an odd number of backslashes.
+/// Returns whether the entry continues on the next line, which is the case after an odd number of
+/// backslashes.
 fn ends_in_backslash(line: &str) -> bool {
     line.bytes().rev().take_while(|&b| b == b'\\').count() % 2 == 1
 }
 
+/// Splits a logical line, whose continuations have been joined, into key and value.
 fn entry(line: usize, logical: &str) -> Result<Entry, BadProperties> {
     let mut escaped = false;
     let end = logical
@@ -195,12 +205,14 @@ fn entry(line: usize, logical: &str) -> Result<Entry, BadProperties> {
     Ok(Entry { line, last_line: line, key, value, lost_backslash })
 }
 
-/// `String.trim`: cuts blanks and control characters, and no others.
+/// Trims like Java's `String.trim`, which removes only characters up to U+0020 and keeps other Unicode
+/// whitespace.
 fn java_trim(text: &str) -> &str {
     text.trim_matches(|c| c <= ' ')
 }
 
-/// The text without its escapes, and whether a backslash was lost on the way.
+/// Resolves escape sequences. Returns the text and the value for `lost_backslash`, or `None` if a `\u` escape
+/// is invalid.
 fn unescape(text: &str) -> Option<(String, bool)> {
     let mut out = String::with_capacity(text.len());
     let mut lost = false;
@@ -241,7 +253,8 @@ fn unescape(text: &str) -> Option<(String, bool)> {
     Some((out, lost))
 }
 
-/// Adds a UTF-16 unit: surrogate pairs are joined, halves become U+FFFD.
+/// Appends a UTF-16 code unit to `out`. A high surrogate is held in `high` until its low surrogate arrives,
+/// and an unpaired surrogate becomes U+FFFD. Passing `None` as `unit` flushes a pending high surrogate.
 fn push_utf16(out: &mut String, high: &mut Option<u16>, unit: Option<u16>) {
     let waiting = high.take();
     match unit {
@@ -346,7 +359,7 @@ mod tests {
         assert_eq!(format!("{entries:?}"), "[1: superPassword=***]");
     }
 
-    /// Random texts (hexadecimal) and what `java.util.Properties` makes of them.
+    /// Random inputs in hexadecimal, each with the result that `java.util.Properties` produces for it.
     const JAVA: &str = include_str!("../../tests/data/properties-java.txt");
 
     fn from_hex(text: &str) -> Vec<u8> {

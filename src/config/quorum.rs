@@ -1,11 +1,11 @@
-//! Members of an ensemble as the configuration names them: `server.*`, `group.*`,
-//! `weight.*` and `version` of zoo.cfg or of a dynamic configuration file.
+//! Parses the membership of an ensemble: the `server.*`, `group.*`, `weight.*` and `version` entries of
+//! zoo.cfg or of a dynamic configuration file.
 //!
 //! # Invariants
 //!
-//! * Hosts are kept by name: resolving is done at each dial, never here.
-//! * At most [`CONFIG_MAX_MEMBERS`] members.
-//! * What [`parse_member`] reads, `Display` writes back.
+//! * Host names are never resolved here. They are resolved for each connection attempt.
+//! * An ensemble has at most [`CONFIG_MAX_MEMBERS`] members.
+//! * The `Display` output of a member can be parsed again by [`parse_member`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,66 +16,67 @@ use super::finding::{Findings, Place, clip};
 
 mod text;
 
-/// What a member does.
+/// The role of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum MemberKind {
-    /// Votes.
+    /// A voting member.
     #[default]
     Participant,
-    /// Follows without a vote.
+    /// A member that replicates the data but does not vote.
     Observer,
 }
 
 /// One address of a member: host, quorum port, election port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberAddress {
-    /// Name or address, IPv6 without brackets.
+    /// Host name or IP address. An IPv6 address is stored without brackets.
     pub host: String,
-    /// Port of the leader's listener.
+    /// The port on which this member accepts learners while it is the leader.
     pub quorum_port: u16,
-    /// Port of the election listener; differs from the quorum port.
+    /// The port for leader election. It always differs from the quorum port.
     pub election_port: u16,
 }
 
 /// A host and a client port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientAddress {
-    /// Name or address, IPv6 without brackets; `0.0.0.0` when only a port was given.
+    /// Host name or IP address, or `0.0.0.0` if only a port was given. An IPv6 address is stored without
+    /// brackets.
     pub host: String,
-    /// Client port.
     pub port: u16,
 }
 
 /// One `server.N` line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Quorum and election addresses, at least one.
+    /// The member's quorum and election addresses. There is at least one.
     pub addresses: Vec<MemberAddress>,
     /// Participant or observer.
     pub role: MemberKind,
-    /// Client address behind the semicolon.
+    /// The client address, which follows the semicolon.
     pub client: Option<ClientAddress>,
 }
 
-/// `server.*`, `group.*`, `weight.*` and `version`: a quorum configuration.
+/// A quorum configuration, made up of `server.*`, `group.*`, `weight.*` and `version` entries.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Ensemble {
     /// Members by server id.
     pub members: BTreeMap<u64, Member>,
-    /// Group id to the server ids in it; empty without hierarchical quorums.
+    /// The server ids in each group, by group id. Empty unless hierarchical quorums are used.
     pub groups: BTreeMap<u64, Vec<u64>>,
-    /// Server id to weight, as written (others weigh 1).
+    /// The explicitly configured weights, by server id. Other servers have weight 1.
     pub weights: BTreeMap<u64, u64>,
-    /// `version`, a zxid; 0 when there is none.
+    /// The version of the configuration, which is a zxid, or 0 if none is set.
     pub version: u64,
 }
 
 impl Ensemble {
-    /// Reads the `server`, `group`, `weight` and `version` entries among `entries`
-    /// (key, value, place); every other entry is left alone. Faults go to `findings`.
+    /// Builds an ensemble from the `server`, `group`, `weight` and `version` items in `entries`, and ignores
+    /// all others. Each item is a key, a value and a location. Invalid entries are reported to `findings` and
+    /// skipped.
     ///
-    /// Matches ZooKeeper's `QuorumMaj` and `QuorumHierarchical`; `multi_address` allows
-    /// several addresses a member.
+    /// This matches ZooKeeper's `QuorumMaj` and `QuorumHierarchical`. If `multi_address` is set, a member may
+    /// have several addresses.
     pub fn read<'a>(
         entries: impl Iterator<Item = (&'a str, &'a str, &'a Place)>,
         multi_address: bool,
@@ -90,7 +91,7 @@ impl Ensemble {
         ensemble
     }
 
-    /// Takes one entry; those that belong to no quorum configuration are left alone.
+    /// Adds one entry. Keys that are not part of a quorum configuration are ignored.
     fn add(&mut self, key: &str, value: &str, multi_address: bool) -> Result<(), Fault> {
         match kind_of(key) {
             Some(Entry::Server) => self.add_server(key, value, multi_address),
@@ -98,7 +99,7 @@ impl Ensemble {
             Some(Entry::Weight) => self.add_weight(key, value),
             Some(Entry::Version) => u64::from_str_radix(value, 16)
                 .map(|version| self.version = version)
-                .map_err(|_| Fault::number("not a hexadecimal zxid", "write it as 100000000")),
+                .map_err(|_| Fault::number("the version is not a hexadecimal zxid", "use a value such as 100000000")),
             None => Ok(()),
         }
     }
@@ -108,13 +109,13 @@ impl Ensemble {
         let member = parse_member(value)?;
         if member.addresses.len() > 1 && !multi {
             return Err(Fault::new(
-                "several addresses, but multiAddress.enabled is not true",
-                "set multiAddress.enabled=true or keep one address",
+                "the server has several addresses, but multiAddress.enabled is not true",
+                "set multiAddress.enabled=true, or keep only one address",
             ));
         }
         if self.members.len() >= CONFIG_MAX_MEMBERS {
-            let what = format!("more than {CONFIG_MAX_MEMBERS} members");
-            return Err(Fault::new(what, "name each server once"));
+            let what = format!("the ensemble has more than {CONFIG_MAX_MEMBERS} members");
+            return Err(Fault::new(what, "remove duplicate or unneeded server lines"));
         }
         self.members.insert(id, member);
         Ok(())
@@ -122,17 +123,17 @@ impl Ensemble {
 
     fn add_group(&mut self, key: &str, value: &str) -> Result<(), Fault> {
         let id = number(key)?;
-        let bad = || Fault::number("not server ids joined by colons", "write it as 1:2:3");
+        let bad = || Fault::number("the value is not a list of server ids separated by colons", "use a value such as 1:2:3");
         let ids: Result<Vec<u64>, _> = value.split(':').map(|s| s.trim().parse()).collect();
         let ids = ids.map_err(|_| bad())?;
         let taken = |sid: &u64| self.groups.values().flatten().any(|other| other == sid);
         if self.groups.values().map(Vec::len).sum::<usize>() + ids.len() > CONFIG_MAX_MEMBERS {
-            let what = format!("more than {CONFIG_MAX_MEMBERS} servers in groups");
-            return Err(Fault::new(what, "name each server once"));
+            let what = format!("the groups contain more than {CONFIG_MAX_MEMBERS} servers");
+            return Err(Fault::new(what, "list each server only once"));
         }
         if let Some(sid) = ids.iter().find(|sid| taken(sid)) {
-            let what = format!("server {sid} is in several groups");
-            return Err(Fault::new(what, "keep it in one"));
+            let what = format!("server {sid} is in more than one group");
+            return Err(Fault::new(what, "keep it in only one group"));
         }
         self.groups.insert(id, ids);
         Ok(())
@@ -140,12 +141,13 @@ impl Ensemble {
 
     fn add_weight(&mut self, key: &str, value: &str) -> Result<(), Fault> {
         let weight = value.trim().parse();
-        let weight = weight.map_err(|_| Fault::number("not a weight", "write a number from 0"))?;
+        let weight = weight.map_err(|_| Fault::number("the value is not a valid weight", "use a whole number of at least 0"))?;
         self.weights.insert(number(key)?, weight);
         Ok(())
     }
 
-    /// Checks groups against members, as `QuorumHierarchical` does.
+    /// Checks that every voter is in a group and that every server in a group is a member, as
+    /// `QuorumHierarchical` does.
     pub fn check_groups(&self, place: &Place, findings: &mut Findings) {
         if self.groups.is_empty() && self.weights.is_empty() {
             return;
@@ -153,15 +155,16 @@ impl Ensemble {
         for (id, member) in &self.members {
             let grouped = self.groups.values().flatten().any(|sid| sid == id);
             if member.role == MemberKind::Participant && !grouped {
-                let what = format!("server {id} is in no group");
+                let what = format!("server {id} is not in any group");
                 findings.error(place, "group", what, "add it to a group line");
             }
         }
         for sid in self.groups.values().flatten() {
             if !self.members.contains_key(sid) {
-                let what = format!("server {sid} of a group has no server line");
-                let cure = format!("add server.{sid} or drop it");
-                // ZooKeeper stumbles over it unless the server has a weight.
+                let what = format!("server {sid} is listed in a group but has no server line");
+                let cure = format!("add a server.{sid} line, or remove the server from the group");
+                // ZooKeeper fails on such a server unless it has a weight, so only the case without a weight
+                // is an error.
                 match self.weights.contains_key(sid) {
                     true => findings.warn(place, "group", what, cure),
                     false => findings.error(place, "group", what, cure),
@@ -170,13 +173,13 @@ impl Ensemble {
         }
     }
 
-    /// How many members vote.
+    /// Returns the number of voting members.
     pub fn voters(&self) -> usize {
         self.members.values().filter(|m| m.role == MemberKind::Participant).count()
     }
 }
 
-/// What a key of a quorum configuration says.
+/// The kinds of keys in a quorum configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entry {
     /// `server.N`.
@@ -189,12 +192,12 @@ pub enum Entry {
     Version,
 }
 
-/// What a key of a quorum configuration says, if it belongs to one. As in ZooKeeper
-/// any key that starts with `group` or `weight` does.
+/// Classifies a key, or returns `None` if it is not part of a quorum configuration. As in ZooKeeper, any key
+/// that starts with `group` or `weight` matches, even without a dot.
 pub fn kind_of(key: &str) -> Option<Entry> {
     match key {
         "version" => Some(Entry::Version),
-        // Never a member: ZooKeeper takes it as a property only.
+        // This is a Kerberos setting and not a server line. ZooKeeper accepts it only as a system property.
         "server.realm" => None,
         _ if key.starts_with("server.") => Some(Entry::Server),
         _ if key.starts_with("group") => Some(Entry::Group),
@@ -203,15 +206,15 @@ pub fn kind_of(key: &str) -> Option<Entry> {
     }
 }
 
-/// What is wrong with a line, and the cure.
+/// An error in a quorum configuration, with a remedy for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
     /// What is wrong.
     pub what: String,
-    /// What to write instead.
+    /// How to fix it.
     pub cure: String,
-    /// Is it a number that is none? ZooKeeper answers that with MARSHALLINGERROR where it
-    /// answers other faults with BADARGUMENTS.
+    /// Whether the error counts as a malformed number. ZooKeeper answers a reconfig request with
+    /// `MARSHALLINGERROR` for such errors, and with `BADARGUMENTS` for all others.
     pub number: bool,
 }
 
@@ -225,26 +228,26 @@ impl Fault {
     }
 }
 
-/// The number behind the first dot of a key.
+/// Parses the server or group id that follows the first dot of a key. The id must fit in a Java `long`.
 fn number(key: &str) -> Result<u64, Fault> {
     let digits = key.split_once('.').map_or("", |(_, digits)| digits);
     let id = digits.parse().ok().filter(|&id| i64::try_from(id).is_ok());
     id.ok_or_else(|| {
         let name = key.split_once('.').map_or(key, |(name, _)| name);
-        Fault::number("no server or group number behind the dot", &format!("write it as {name}.1"))
+        Fault::number("the key does not end in a valid server or group id", &format!("use a key such as {name}.1"))
     })
 }
 
-const FORM: &str = "write it as host:2888:3888[:participant|:observer][;[host:]2181]";
+const FORM: &str = "use the form host:2888:3888[:participant|:observer][;[host:]2181]";
 
-/// Reads the value of a `server.N` line.
+/// Parses the value of a `server.N` line.
 ///
 /// # Errors
 ///
-/// A [`Fault`] where ZooKeeper's `QuorumServer` would throw: wrong number of parts, bad
-/// port, equal quorum and election ports, unknown or differing roles.
+/// Fails where ZooKeeper's `QuorumServer` would throw: for a wrong number of parts, an invalid port, equal
+/// quorum and election ports, an unknown role, or addresses with different roles.
 pub fn parse_member(value: &str) -> Result<Member, Fault> {
-    // Trailing separators count for nothing, as in Java's split.
+    // Ignore trailing semicolons, as Java's `String.split` does.
     let mut parts: Vec<&str> = value.split(';').map(str::trim).collect();
     while parts.last().is_some_and(|p| p.is_empty()) {
         parts.pop();
@@ -253,19 +256,19 @@ pub fn parse_member(value: &str) -> Result<Member, Fault> {
         [servers] => (servers, None),
         [servers, client] => (servers, Some(parse_client(client)?)),
         _ => {
-            return Err(Fault::new(format!("{} is not a server address", clip(value)), FORM));
+            return Err(Fault::new(format!("{} is not a valid server address", clip(value)), FORM));
         }
     };
     let mut addresses = Vec::new();
     let mut role: Option<MemberKind> = None;
     for part in servers.split('|') {
         if addresses.len() >= CONFIG_MAX_MEMBERS {
-            return Err(Fault::new("too many addresses", FORM));
+            return Err(Fault::new("the server has too many addresses", FORM));
         }
         let (address, own) = parse_address(part.trim())?;
         if own.is_some() && role.is_some() && own != role {
             let cure = "give all addresses of a server the same role";
-            return Err(Fault::new("addresses with different roles", cure));
+            return Err(Fault::new("the server's addresses have different roles", cure));
         }
         role = role.or(own);
         addresses.push(address);
@@ -273,20 +276,20 @@ pub fn parse_member(value: &str) -> Result<Member, Fault> {
     Ok(Member { addresses, role: role.unwrap_or_default(), client })
 }
 
-/// `host:quorum:election[:role]`.
+/// Parses `host:quorum:election[:role]`.
 fn parse_address(text: &str) -> Result<(MemberAddress, Option<MemberKind>), Fault> {
     let parts = host_and_ports(text)?;
     let (host, quorum, election, role) = match parts[..] {
         [host, quorum, election] => (host, quorum, election, None),
         [host, quorum, election, role] => (host, quorum, election, Some(parse_role(role)?)),
         _ => {
-            return Err(Fault::new(format!("{} is not a server address", clip(text)), FORM));
+            return Err(Fault::new(format!("{} is not a valid server address", clip(text)), FORM));
         }
     };
     let address =
         MemberAddress { host: host.to_owned(), quorum_port: port(quorum)?, election_port: port(election)? };
     if address.quorum_port == address.election_port {
-        let what = format!("quorum and election port are both {quorum}");
+        let what = format!("the quorum port and the election port are both {quorum}");
         return Err(Fault::new(what, "use two different ports"));
     }
     Ok((address, role))
@@ -298,35 +301,35 @@ fn parse_client(text: &str) -> Result<ClientAddress, Fault> {
         [number] => ("0.0.0.0", number),
         [host, number] => (host, number),
         _ => {
-            return Err(Fault::new(format!("{} is not a client address", clip(text)), FORM));
+            return Err(Fault::new(format!("{} is not a valid client address", clip(text)), FORM));
         }
     };
     Ok(ClientAddress { host: host.to_owned(), port: port(number)? })
 }
 
-/// Reads `participant` or `observer`, in any case.
+/// Parses `participant` or `observer`, ignoring case.
 ///
 /// # Errors
 ///
-/// A [`Fault`] for any other word.
+/// Fails for any other word.
 pub fn parse_role(text: &str) -> Result<MemberKind, Fault> {
     match text.trim().to_ascii_lowercase().as_str() {
         "participant" => Ok(MemberKind::Participant),
         "observer" => Ok(MemberKind::Observer),
         _ => {
-            let what = format!("{} is no role", clip(text));
-            Err(Fault::new(what, "write participant or observer"))
+            let what = format!("{} is not a valid role", clip(text));
+            Err(Fault::new(what, "use participant or observer"))
         }
     }
 }
 
-/// Splits at colons; a host in brackets (IPv6) stays whole.
+/// Splits an address at colons, except inside the brackets around an IPv6 host.
 fn host_and_ports(text: &str) -> Result<Vec<&str>, Fault> {
     let parts = match text.strip_prefix('[') {
         None => text.split(':').collect(),
         Some(rest) => {
             let cure = "close the IPv6 address with ] and add the ports";
-            let bad = || Fault::new(format!("{} has no matching ]:", clip(text)), cure);
+            let bad = || Fault::new(format!("{} has no closing bracket followed by a colon", clip(text)), cure);
             let (host, rest) = rest.split_once(']').ok_or_else(bad)?;
             let ports = rest.strip_prefix(':').ok_or_else(bad)?;
             std::iter::once(host).chain(ports.split(':')).collect::<Vec<_>>()
@@ -341,28 +344,30 @@ fn host_and_ports(text: &str) -> Result<Vec<&str>, Fault> {
 fn port(text: &str) -> Result<u16, Fault> {
     let text = text.trim();
     text.parse()
-        .map_err(|_| Fault::new(format!("{} is not a port", clip(text)), "write a number from 0 to 65535"))
+        .map_err(|_| Fault::new(format!("{} is not a valid port", clip(text)), "use a number from 0 to 65535"))
 }
 
-/// The version in the name of a dynamic configuration file: `zoo.cfg.dynamic.100000000`
-/// has 0x100000000, `zoo.cfg.dynamic` has none.
+/// Extracts the version from the name of a dynamic configuration file. `zoo.cfg.dynamic.100000000` has
+/// version 0x100000000, and `zoo.cfg.dynamic` has none.
 pub fn version_of_file_name(name: &str) -> Option<u64> {
     let (_, hex) = name.rsplit_once('.')?;
     u64::from_str_radix(hex, 16).ok().filter(|&v| i64::try_from(v).is_ok())
 }
 
+/// Formats a host for a server line, in brackets if necessary.
 struct Host<'a>(&'a str);
 
 impl fmt::Display for Host<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Whatever would be cut off or taken for something else, as far as brackets can hold it.
+        // Add brackets if the parser would otherwise split, trim or misread the host. A host that contains
+        // `]` cannot be bracketed.
         let odd = self.0.contains(':') || self.0.starts_with('[') || self.0.trim() != self.0;
         if odd && !self.0.contains(']') { write!(f, "[{}]", self.0) } else { f.write_str(self.0) }
     }
 }
 
-/// The value of a server line, as ZooKeeper writes it into the configuration node:
-/// addresses sorted by host, the role always there, the client address after `;`.
+/// Formats the value of a server line as ZooKeeper writes it to the configuration znode: the addresses sorted
+/// by host, then the role (always included), then any client address after a `;`.
 impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut addresses: Vec<&MemberAddress> = self.addresses.iter().collect();

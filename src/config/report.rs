@@ -1,8 +1,8 @@
-//! What became of every setting: the lines of `oxkeeper check`.
+//! Reports on how each setting was treated. `oxkeeper check` prints one line per report.
 //!
 //! # Invariants
 //!
-//! * The value of a secret or of an unknown key is never shown.
+//! * A report never shows the value of a secret or of an unknown key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,69 +12,70 @@ use super::finding::{Place, clip};
 use super::keys::{Key, Kind, Status};
 use super::secret::Secret;
 
-/// What became of one setting.
+/// How a setting was treated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "verdict", rename_all = "kebab-case")]
 pub enum Verdict {
-    /// Does here what it does in ZooKeeper.
+    /// The setting is valid and takes effect.
     Works,
-    /// Nothing here could act on it.
+    /// The setting has no effect in Oxkeeper.
     NoMeaning { why: String },
-    /// Stops the start.
+    /// The setting is not supported and prevents the server from starting.
     Refused { why: String },
-    /// Read and checked, not acted upon yet.
+    /// The setting is validated but not implemented.
     Later {
         /// What happens instead.
         why: String,
     },
-    /// Not a key.
+    /// The key is unknown.
     Unknown {
-        /// The nearest right one.
+        /// The most similar known key, if any is close enough.
         nearest: Option<String>,
     },
-    /// A known key with a wrong value.
+    /// The key is known, but its value is invalid.
     Wrong {
         /// What is wrong.
         why: String,
     },
-    /// Another setting of the same key wins.
+    /// Another setting of the same key takes precedence.
     Overridden {
-        /// Where that one stands.
+        /// The location of that setting.
         by: String,
     },
 }
 
-/// One setting and what became of it.
+/// One setting and how it was treated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct KeyReport {
     /// Key or property as written.
     pub key: String,
-    /// Its value, `***` if it may be a secret.
+    /// The value for display, or `***` if it may be a secret.
     pub value: String,
-    /// The whole value, to notice a change that `value` hides.
+    /// The full value, used to detect changes that masking or truncation hides in `value`.
     #[serde(skip)]
     written: Secret,
-    /// The value in force, where it is another than the text.
+    /// The effective value, if it differs from the configured text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub used: Option<String>,
-    /// File, `command line` or environment variable.
+    /// A file name, `command line` or the name of an environment variable.
     pub source: String,
-    /// Line in the file.
+    /// Line number in the file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
-    /// A secret stands in the value, by its key or by what the key is called.
+    /// Whether the value is a secret, according to the key table or, failing that, the name of the key.
     #[serde(skip)]
     pub is_secret: bool,
-    /// What became of it.
+    /// How the setting was treated.
     #[serde(flatten)]
     pub verdict: Verdict,
 }
 
 impl KeyReport {
-    /// A line about `name` with `text`; `key` is its row, if it has one.
+    /// Creates a report for the setting `name=text`. `key` is its entry in the key table, if it has one.
     pub fn new(name: &str, text: &str, place: &Place, key: Option<&Key>, verdict: Verdict) -> Self {
         let shown = key.is_some_and(|k| k.kind != Kind::Secret);
-        // Settings of a provider of one's own may be anything, as unknown keys may.
+        // The `metricsProvider.<other>` family is masked because, like an unknown key, it could hold
+        // anything. Whether such a setting really is a secret is guessed from its name.
         let known = key.is_some_and(|k| k.kind == Kind::Secret && k.family().is_none());
         let is_secret = !text.is_empty() && (known || (!shown && sounds_secret(name)));
         KeyReport {
@@ -90,7 +91,7 @@ impl KeyReport {
     }
 }
 
-/// Is a secret what a key without a row is for, as far as its name tells?
+/// Returns whether the name of an unknown key suggests that its value is a secret.
 fn sounds_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     ["password", "passwd", "passphrase", "secret", "token", "credential", "digest"]
@@ -98,7 +99,8 @@ fn sounds_secret(name: &str) -> bool {
         .any(|w| name.contains(w))
 }
 
-/// Keys that stand with other values in `now` than in `before`, or in one of them alone, each once.
+/// Returns the keys that were added, removed or changed between `before` and `now`, each once. Overridden
+/// settings are ignored.
 pub fn differences(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
     let settled = |reports: &[KeyReport]| -> BTreeMap<String, Secret> {
         let counts = |r: &&KeyReport| !matches!(r.verdict, Verdict::Overridden { .. });
@@ -110,7 +112,8 @@ pub fn differences(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
 }
 
 impl Verdict {
-    /// What a row's status means for a setting whose value is fine.
+    /// Returns the verdict for a valid setting of a key with the given status. A refused key is tolerated as
+    /// long as it has its default value.
     pub fn of(status: Status, is_default: bool) -> Self {
         match status {
             Status::Works => Verdict::Works,

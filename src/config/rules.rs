@@ -1,8 +1,9 @@
-//! Rules between keys: ZooKeeper's checks after reading, and some that only warn.
+//! Validation rules that involve several keys. These are the checks that ZooKeeper performs after parsing,
+//! plus additional errors and warnings.
 //!
 //! # Invariants
 //!
-//! * Whatever ZooKeeper refuses to start with is an error here.
+//! * A combination of settings that prevents ZooKeeper from starting is an error here too.
 
 use std::path::Path;
 
@@ -14,7 +15,8 @@ use super::quorum::MemberKind;
 use super::settings::{Auth, FOUR_LETTER_WORDS, Settings};
 use super::value_lints;
 
-/// Checks everything; resolves what members decide (client address, role).
+/// Runs all rules. Some of them also update `settings`: for example, this server's own server line determines
+/// its role and client address.
 pub fn check_all(given: &ParsedValues, settings: &mut Settings, findings: &mut Findings) {
     check_basic(given, settings, findings);
     check_ports(given, settings, findings);
@@ -24,31 +26,34 @@ pub fn check_all(given: &ParsedValues, settings: &mut Settings, findings: &mut F
     check_members(given, settings, findings);
     super::fair_share::check(given, findings);
     super::second_site::check(given, &settings.quorum, findings);
+    // This may take the client port from the server line, so it must precede the check for a missing client
+    // port.
     check_own_line(given, settings, findings);
     super::tls_rules::check(given, settings, findings);
     if settings.client.client_port.is_none() && settings.client.secure_client_port.is_none() {
-        let what = "neither clientPort nor secureClientPort: no client can connect";
+        let what = "neither clientPort nor secureClientPort is set, so no client can connect";
         findings.warn(&at(given, "clientPort"), "clientPort", what, "add clientPort=2181");
     }
 }
 
-/// Where a key was given; an empty place if nobody gave it.
+/// Returns where a key was set, or the generic location `configuration` if it was not set.
 pub(super) fn at(given: &ParsedValues, id: &str) -> Place {
     given.place(id).cloned().unwrap_or_else(|| Place::whole("configuration"))
 }
 
 fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     if !given.has("dataDir") {
-        let cure = "add dataDir=/var/lib/zookeeper or the directory of your choice";
-        findings.error(&at(given, "dataDir"), "dataDir", "not set", cure);
+        let cure = "add dataDir=/var/lib/zookeeper, or another directory of your choice";
+        findings.error(&at(given, "dataDir"), "dataDir", "this required key is not set", cure);
     }
     for id in ["dataDir", "dataLogDir"] {
         let Some(path) = given.path(id) else { continue };
-        // Quotes are the reason then, and have been named.
+        // A quoted path also looks relative, but the quotes are the real problem and have already been
+        // reported.
         let quoted = value_lints::of(Kind::Path, &path.to_string_lossy()).is_some();
         if !path.is_absolute() && !path.starts_with(".") && !quoted {
-            let what = format!("{} is relative to where the server is started", path.display());
-            findings.warn(&at(given, id), id, what, "write an absolute path, or ./ in front to be sure");
+            let what = format!("{} is a relative path, so it depends on the server's working directory", path.display());
+            findings.warn(&at(given, id), id, what, "use an absolute path, or prefix it with ./ if this is intended");
         }
     }
     let s = &settings.session;
@@ -61,12 +66,12 @@ fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Finding
         findings.error(&at(given, id), id, what, "lower the minimum or raise the maximum");
     }
     if settings.auth.skip_acl {
-        let what = "no ACL is checked: everybody may read and change everything";
-        findings.warn(&at(given, "skipACL"), "skipACL", what, "drop it once the ACLs are repaired");
+        let what = "ACL checks are disabled, so every client can read and modify every znode";
+        findings.warn(&at(given, "skipACL"), "skipACL", what, "remove this setting once the ACLs are repaired");
     }
     if !settings.storage.force_sync {
-        let what = "a power failure loses acknowledged writes";
-        findings.warn(&at(given, "forceSync"), "forceSync", what, "drop it");
+        let what = "the transaction log is not synced to disk, so a power failure can lose acknowledged writes";
+        findings.warn(&at(given, "forceSync"), "forceSync", what, "remove this setting");
     }
 }
 
@@ -75,8 +80,8 @@ fn check_ports(given: &ParsedValues, settings: &mut Settings, findings: &mut Fin
         [("clientPort", "clientPortAddress"), ("secureClientPort", "secureClientPortAddress")]
     {
         if given.has(address) && !given.has(port) {
-            let what = format!("set, but {port} is not");
-            findings.error(&at(given, address), address, what, format!("add {port}=2181 or drop it"));
+            let what = format!("this key is set, but {port} is not");
+            findings.error(&at(given, address), address, what, format!("set {port} as well, or remove this key"));
         }
     }
     let client = &mut settings.client;
@@ -84,27 +89,29 @@ fn check_ports(given: &ParsedValues, settings: &mut Settings, findings: &mut Fin
     if client.port_unification && no_keys {
         client.port_unification = false;
         let id = "client.portUnification";
-        let what = "no key store is named: the client port takes plain connections alone, as in ZooKeeper";
-        findings.warn(&at(given, id), id, what, "name one by ssl.keyStore.location, or drop the line");
+        let what = "no key store is configured, so the client port accepts only plaintext connections, as in \
+             ZooKeeper";
+        findings.warn(&at(given, id), id, what, "set ssl.keyStore.location, or remove this setting");
     }
+    // Port 0 selects any free port, so it may be used for both listeners.
     let same_port = client.client_port.is_some_and(|p| p != 0 && Some(p) == client.secure_client_port);
     if same_port && client.client_port_address == client.secure_client_port_address {
-        let what = "the same port as clientPort";
-        findings.error(&at(given, "secureClientPort"), "secureClientPort", what, "use two ports");
+        let what = "the secure client port is the same as clientPort";
+        findings.error(&at(given, "secureClientPort"), "secureClientPort", what, "use two different ports");
     }
 }
 
-/// `4lw.commands.whitelist`: a word that nobody knows allows nothing.
+/// Warns about unknown commands in `4lw.commands.whitelist`, which would otherwise be ignored silently.
 fn check_words(given: &ParsedValues, findings: &mut Findings) {
     let id = "4lw.commands.whitelist";
     let known = |word: &&String| *word == "*" || FOUR_LETTER_WORDS.contains(&word.as_str());
     for word in given.list(id).iter().filter(|word| !known(word)) {
-        let what = format!("there is no command {}", clip(word));
-        findings.warn(&at(given, id), id, what, "write commands such as srvr,mntr with commas between them");
+        let what = format!("{} is not a known four-letter command", clip(word));
+        findings.warn(&at(given, id), id, what, "list commands separated by commas, such as srvr,mntr");
     }
 }
 
-/// `audit.*`: what only a file can do needs one.
+/// Checks that `audit.required` is used only with auditing enabled and an audit file configured.
 fn check_audit(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     let audit = &settings.audit;
     let id = "audit.required";
@@ -114,8 +121,8 @@ fn check_audit(given: &ParsedValues, settings: &Settings, findings: &mut Finding
         (true, Some(_)) => return,
     };
     if audit.required {
-        let what = format!("true, but {missing} is not set");
-        findings.error(&at(given, id), id, what, "set audit.enable=true and audit.file=<path>, or drop it");
+        let what = format!("this key is true, but {missing} is not set");
+        findings.error(&at(given, id), id, what, "set audit.enable=true and audit.file=<path>, or remove this key");
     }
 }
 
@@ -123,12 +130,14 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
     const X509: &str = "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
     let auth = &mut settings.auth;
     let tls = given.has("secureClientPort") || settings.client.port_unification;
+    // TLS clients are identified by their certificates. The x509 provider is registered automatically for
+    // that, but any other provider must be configured.
     if tls && !auth.auth_providers.contains_key(&auth.ssl_auth_provider) {
         if auth.ssl_auth_provider == "x509" {
             auth.auth_providers.insert("x509".to_owned(), X509.to_owned());
         } else {
-            let what = format!("no authentication provider for {}", auth.ssl_auth_provider);
-            let cure = format!("add authProvider.{} or drop it", auth.ssl_auth_provider);
+            let what = format!("no authentication provider is registered for {}", auth.ssl_auth_provider);
+            let cure = format!("add authProvider.{}, or remove this key", auth.ssl_auth_provider);
             findings.error(&at(given, "ssl.authProvider"), "ssl.authProvider", what, cure);
         }
     }
@@ -139,8 +148,8 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
         findings.warn(
             &at(given, id),
             id,
-            "not of the form user:base64; nobody matches it",
-            "write user:base64",
+            "the value is not of the form user:base64, so no client can match it",
+            "use the form user:base64",
         );
     }
     let sasl = &settings.quorum.sasl;
@@ -155,13 +164,14 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
         ),
     ] {
         if on && !there {
-            let what = format!("true, but {needs} is not");
-            findings.error(&at(given, id), id, what, format!("set {needs}=true, too"));
+            let what = format!("this key is true, but {needs} is not");
+            findings.error(&at(given, id), id, what, format!("set {needs}=true as well"));
         }
     }
 }
 
-/// Where a login is required nothing may let anybody through without one.
+/// If SASL authentication is required, checks that the server has credentials for it and that no other
+/// setting weakens the requirement.
 fn check_required_login(given: &ParsedValues, auth: &Auth, findings: &mut Findings) {
     let required = if auth.session_require_client_sasl_auth {
         "sessionRequireClientSASLAuth"
@@ -171,11 +181,12 @@ fn check_required_login(given: &ParsedValues, auth: &Auth, findings: &mut Findin
         return;
     };
     if auth.login_config.is_none() && auth.kerberos_keytab.is_none() {
-        let cure = "name a JAAS file with a Server section (java.security.auth.login.config), or set kerberos.keytab";
+        let cure = "set java.security.auth.login.config to a JAAS file with a Server section, or set \
+             kerberos.keytab";
         findings.error(
             &at(given, required),
             required,
-            "sessions must log in by SASL, but the server has no login",
+            "clients must authenticate with SASL, but the server has no SASL credentials",
             cure,
         );
     }
@@ -184,20 +195,21 @@ fn check_required_login(given: &ParsedValues, auth: &Auth, findings: &mut Findin
         ("letAnySaslUserDoX", auth.let_any_sasl_user_do_x.is_some()),
     ] {
         if on {
-            let what = format!("contradicts {required}, which lets nobody through without a login");
+            let what = format!("this setting conflicts with {required}, which requires every client to authenticate");
             findings.error(&at(given, id), id, what, "remove one of the two");
         }
     }
 }
 
-/// `enforce.auth.*`: every scheme has to be there (`AuthenticationHelper`).
+/// Checks that every scheme in `enforce.auth.schemes` has a provider, as ZooKeeper's `AuthenticationHelper`
+/// does.
 fn check_enforced(given: &ParsedValues, auth: &Auth, findings: &mut Findings) {
     if !auth.enforce_auth_enabled || auth.session_require_client_sasl_auth {
         return;
     }
     if auth.enforce_auth_schemes.is_empty() {
-        let (id, cure) = ("enforce.auth.enabled", "add enforce.auth.schemes=digest or others");
-        findings.error(&at(given, id), id, "true, but enforce.auth.schemes is not set", cure);
+        let (id, cure) = ("enforce.auth.enabled", "add enforce.auth.schemes with at least one scheme, such as digest");
+        findings.error(&at(given, id), id, "this key is true, but enforce.auth.schemes is not set", cure);
     }
     let has = |class: &str| auth.auth_providers.values().any(|c| c.ends_with(class));
     for scheme in &auth.enforce_auth_schemes {
@@ -205,19 +217,20 @@ fn check_enforced(given: &ParsedValues, auth: &Auth, findings: &mut Findings) {
             "ip" => true,
             "digest" => auth.digest_enabled || has("DigestAuthenticationProvider"),
             "x509" => has("X509AuthenticationProvider"),
-            // Java's key registers the scheme, and so does a keytab of our own key.
+            // The scheme is registered either by ZooKeeper's `authProvider` key or by Oxkeeper's
+            // `kerberos.keytab`.
             "sasl" => has("SASLAuthenticationProvider") || auth.kerberos_keytab.is_some(),
             _ => false,
         };
         if !there {
             let id = "enforce.auth.schemes";
-            let what = format!("there is no provider for the scheme {}", clip(scheme));
-            findings.error(&at(given, id), id, what, "register it with authProvider or drop the scheme");
+            let what = format!("no authentication provider is registered for the scheme {}", clip(scheme));
+            findings.error(&at(given, id), id, what, "register one with authProvider.<n>, or remove the scheme");
         }
     }
 }
 
-/// What `parseDynamicConfig` and `checkValidity` refuse or warn about.
+/// Checks the member list, like ZooKeeper's `parseDynamicConfig` and `checkValidity`.
 fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     let quorum = &settings.quorum;
     let place = match &quorum.dynamic_config_file {
@@ -229,24 +242,25 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
     quorum.ensemble.check_groups(&place, findings);
     match voters {
         0 if !quorum.standalone_enabled => {
-            let what = "false, but there is no voting server";
+            let what = "this key is false, but no voting server is configured";
             findings.error(&at(given, "standaloneEnabled"), "standaloneEnabled", what, "add a server line");
         }
         0 | 1 if observers > 0 && (voters == 0 || quorum.standalone_enabled) => {
-            findings.error(&place, "server", "observers without a quorum of voters", "add voting servers");
+            findings.error(&place, "server", "observers are configured without an ensemble of voting servers", "add voting servers");
         }
         0 => {}
         1 if quorum.standalone_enabled => {
-            let what = "a single server line: the server runs standalone";
+            let what = "there is only one server line, so the server runs in standalone mode";
             findings.note(&place, "server", what, "");
         }
         1 | 2 => {
-            let what = format!("{voters} voting servers: no failure is tolerated");
-            findings.warn(&place, "server", what, "use at least three");
+            let what = format!("the ensemble cannot tolerate a failure, because the number of voting servers is only \
+                 {voters}");
+            findings.warn(&place, "server", what, "use at least three voting servers");
         }
         n if n % 2 == 0 => {
-            let what = format!("{n} voting servers tolerate no more failures than {}", n - 1);
-            findings.warn(&place, "server", what, "use an odd number");
+            let what = format!("{n} voting servers tolerate no more failures than {} would", n - 1);
+            findings.warn(&place, "server", what, "use an odd number of voting servers");
         }
         _ => {}
     }
@@ -256,17 +270,19 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
     for (id, limit, usual) in [("initLimit", quorum.init_limit, 10), ("syncLimit", quorum.sync_limit, 5)] {
         if limit == 0 {
             let place = if given.has(id) { at(given, id) } else { place.clone() };
-            findings.error(&place, id, "not set", format!("add {id}={usual} or another number of ticks"));
+            findings.error(&place, id, "this key is required in an ensemble, but it is not set to a positive number", format!("set {id}={usual}, or another number of ticks"));
         }
     }
-    // A file that is there and wrong has been named.
+    // A `myid` file that exists but is invalid has already been reported. Do not also report it as missing.
     let is_named = findings.errors().any(|error| Path::new(&error.source).ends_with("myid"));
     match quorum.my_id {
         None if is_named => {}
         None => {
-            let cure = "write the number of this server into myid in dataDir, or run oxkeeper init --myid";
-            findings.error(&place, "server", "several servers, but the myid file is missing", cure);
+            let cure = "write this server's id to the file myid in dataDir, or run oxkeeper init --myid";
+            findings.error(&place, "server", "an ensemble is configured, but the myid file is missing", cure);
         }
+        // The top byte of a session id is the server id, and the value 0xff in that byte marks the owner
+        // field of a TTL node.
         Some(id) if settings.tree.extended_types_enabled && id > 254 => {
             let key = "extendedTypesEnabled";
             let what = format!("server id {id} is too large for TTL nodes");
@@ -276,27 +292,27 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
     }
 }
 
-/// Line of the first member in zoo.cfg.
+/// Returns the location of a server line in zoo.cfg, for findings about the member list as a whole.
 fn members_place(given: &ParsedValues) -> Place {
     let first = given.family("server.").next().map(|(id, _)| format!("server.{id}"));
     first.map_or_else(|| Place::whole("configuration"), |id| at(given, &id))
 }
 
-/// The own server line decides role and client address (`setupClientPort`,
-/// `setupPeerType`).
+/// Takes the role and the client address from this server's own server line, and reports settings that
+/// conflict with it. This corresponds to ZooKeeper's `setupClientPort` and `setupPeerType`.
 fn check_own_line(given: &ParsedValues, settings: &mut Settings, findings: &mut Findings) {
     let Some(id) = settings.quorum.my_id else { return };
     let own = settings.quorum.ensemble.members.get(&id).cloned();
     let role = own.as_ref().map_or(MemberKind::Participant, |m| m.role);
     if given.has("peerType") && settings.quorum.peer_type != role {
-        let what = format!("the server list says {role}");
-        findings.warn(&at(given, "peerType"), "peerType", what, "the server list is followed");
+        let what = format!("this server's role in the server list is {role}, which overrides this key");
+        findings.warn(&at(given, "peerType"), "peerType", what, "remove this key, or change the role in the server line");
     }
     settings.quorum.peer_type = role;
     let Some(listed) = own.and_then(|m| m.client) else { return };
     if let Some(port) = settings.client.client_port {
-        let what = format!("differs from {}:{} in server.{id}", listed.host, listed.port);
-        let cure = "keep one of them: the server line says host:port behind its semicolon";
+        let what = format!("the value differs from the client address {}:{} in server.{id}", listed.host, listed.port);
+        let cure = "set the client address either with this key or after the semicolon in the server line";
         let host = settings.client.client_port_address.as_deref();
         let key = "clientPortAddress";
         match host.filter(|host| *host != listed.host && *host != "0.0.0.0") {
@@ -305,7 +321,7 @@ fn check_own_line(given: &ParsedValues, settings: &mut Settings, findings: &mut 
                 findings.warn(
                     &at(given, key),
                     key,
-                    format!("{} of server.{id} is used instead", listed.host),
+                    format!("the client address {} from server.{id} is used instead of this value", listed.host),
                     cure,
                 );
             }
@@ -317,7 +333,9 @@ fn check_own_line(given: &ParsedValues, settings: &mut Settings, findings: &mut 
     settings.client.client_port_address = Some(listed.host).filter(|host| host != "0.0.0.0");
 }
 
-/// May `host` be another spelling of the server line's? ZooKeeper compares what they resolve to; nothing is resolved here.
+/// Returns whether `host` might refer to the same address as `listed`, the host in the server line. ZooKeeper
+/// compares the resolved addresses. This module does not resolve names, so a host name gets the benefit of
+/// the doubt.
 fn may_mean(host: &str, listed: &str) -> bool {
     match (host.parse::<std::net::IpAddr>(), listed.parse::<std::net::IpAddr>()) {
         (Ok(host), Ok(listed)) => host == listed || host.is_unspecified(),
@@ -326,12 +344,12 @@ fn may_mean(host: &str, listed: &str) -> bool {
     }
 }
 
-/// What is worth saying about a JAAS file.
+/// Warns about problems in the JAAS section that is used to authenticate clients.
 pub fn check_jaas(jaas: &Jaas, settings: &Settings, place: &Place, findings: &mut Findings) {
     let name = &settings.auth.sasl_serverconfig;
     let Some(section) = jaas.section(name) else {
-        let what = format!("no section {name}: clients cannot authenticate by SASL");
-        findings.warn(place, "", what, format!("add a section {name} or set sasl.serverconfig"));
+        let what = format!("the JAAS file has no {name} section, so clients cannot authenticate with SASL");
+        findings.warn(place, "", what, format!("add a {name} section, or set sasl.serverconfig to the name of an existing one"));
         return;
     };
     let mut place = place.clone();
@@ -339,20 +357,20 @@ pub fn check_jaas(jaas: &Jaas, settings: &Settings, place: &Place, findings: &mu
         place.line = Some(module.line);
         match module.module() {
             Module::Other => {
-                let what = "a login module that is not built in";
-                findings.warn(&place, name, what, "built in are Kerberos and ZooKeeper's digest");
+                let what = "this login module is not supported";
+                findings.warn(&place, name, what, "use a Kerberos login module or ZooKeeper's DigestLoginModule");
             }
             Module::Digest if module.digest_users().next().is_none() => {
-                findings.warn(&place, name, "no user_... option: nobody can log in", "add user_name=\"...\"");
+                findings.warn(&place, name, "the digest login module has no user_<name> option, so no client can authenticate", "add an option user_<name>=\"<password>\"");
             }
             Module::Digest => {}
             Module::Kerberos | Module::IbmKerberos => {
                 let kerberos = module.kerberos().unwrap_or_default();
                 if kerberos.principal.is_none() {
-                    findings.warn(&place, name, "no principal", "write principal=\"zookeeper/host@REALM\"");
+                    findings.warn(&place, name, "the Kerberos login module has no principal", "add principal=\"zookeeper/host@REALM\"");
                 }
                 if kerberos.keytab.as_deref().is_some_and(|k| !Path::new(k).is_absolute()) {
-                    findings.warn(&place, name, "a relative keytab path", "write an absolute path");
+                    findings.warn(&place, name, "the keytab path is relative", "use an absolute path");
                 }
             }
         }

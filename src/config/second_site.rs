@@ -1,8 +1,8 @@
-//! `secondSite.*`: the observers that stand by for the voters.
+//! Validates the `secondSite.*` keys, which designate a group of observers as a standby site that can take
+//! over from the voters.
 //!
-//! # Invariants
-//!
-//! * The server lines describe the ensemble before any promotion. A promotion changes no configuration file.
+//! The server lines always describe the ensemble as it was before any promotion, because a promotion does not
+//! change the configuration files.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,8 @@ const SERVERS: &str = "secondSite.servers";
 const BANDWIDTH: &str = "secondSite.bandwidth";
 
 impl Ensemble {
-    /// The same members while the observers `site` vote in the place of the voters.
+    /// Returns the ensemble after a promotion: the members in `site` become voters, and all others become
+    /// observers.
     #[must_use]
     pub fn promoted(&self, site: &BTreeSet<u64>) -> Ensemble {
         let mut promoted = self.clone();
@@ -31,45 +32,47 @@ pub(super) fn check(given: &ParsedValues, quorum: &Quorum, findings: &mut Findin
     let (place, words) = (at(given, SERVERS), given.list(SERVERS));
     if words.is_empty() {
         if given.has(BANDWIDTH) {
-            let cure = "add secondSite.servers=4,5,6, or drop it";
-            findings.warn(&at(given, BANDWIDTH), BANDWIDTH, "there is no second site", cure);
+            let cure = "add secondSite.servers, for example with the value 4,5,6, or remove this key";
+            findings.warn(&at(given, BANDWIDTH), BANDWIDTH, "this key has no effect, because no second site is configured", cure);
         }
         return;
     }
     for word in &words {
         let (what, cure) = match word.parse().map(|id: u64| quorum.ensemble.members.get(&id)) {
             Ok(Some(member)) if member.role == MemberKind::Observer => continue,
-            Ok(Some(_)) => (format!("server {word} has a vote"), "add :observer to its server line"),
-            Ok(None) => (format!("there is no line server.{word}"), "add it, with :observer"),
-            Err(_) => (format!("{} is no server's number", clip(word)), "write it as 4,5,6"),
+            Ok(Some(_)) => (format!("server {word} is a voter, but the second site must consist of observers"), "add :observer to its server line"),
+            Ok(None) => (format!("there is no server.{word} line"), "add that line, with the role :observer"),
+            Err(_) => (format!("{} is not a server id", clip(word)), "list server ids separated by commas, such as 4,5,6"),
         };
         findings.error(&place, SERVERS, what, cure);
     }
     let errors = [
         (
             quorum.reconfig_enabled,
-            "a reconfiguration could move votes between the sites",
+            "a second site cannot be combined with reconfiguration, which could move votes between the sites",
             "set reconfigEnabled=false",
         ),
         (
             quorum.ensemble.is_hierarchical(),
-            "each site decides by its majority",
-            "drop the group and weight lines",
+            "a second site cannot be combined with hierarchical quorums, because each site uses a \
+             simple majority",
+            "remove the group and weight lines",
         ),
     ];
     for (_, what, cure) in errors.into_iter().filter(|(applies, _, _)| *applies) {
         findings.error(&place, SERVERS, what, cure);
     }
+    // With port unification, a peer can still connect without TLS, so TLS alone does not authenticate it.
     let proven = quorum.sasl.server_require || (quorum.ssl_quorum && !quorum.port_unification);
     let warnings = [
         (
             quorum.second_site.len() < 3,
-            "once promoted, this site survives no failure",
-            "give it three servers",
+            "the second site has fewer than three servers, so it cannot tolerate a failure after promotion",
+            "give the second site three servers",
         ),
         (
             !proven,
-            "the sites do not prove who they are",
+            "the servers of the two sites do not authenticate each other",
             "set sslQuorum=true or quorum.auth.serverRequireSasl=true",
         ),
     ];

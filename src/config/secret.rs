@@ -1,19 +1,18 @@
-//! A text that must never be printed.
+//! A string type for passwords and other values that must never be printed.
 //!
 //! # Invariants
 //!
-//! * A [`Secret`] implements neither `Display` nor `Serialize`, and its `Debug` prints `***`.
-//! * The text leaves only through [`Secret::reveal`], which is easy to search for.
-//! * Clones share the one text in memory, which is overwritten with zeros when the last of
-//!   them goes.
-//! * Comparing takes as long for a wrong text as for the right one of the same length.
+//! * [`Secret`] implements neither `Display` nor `Serialize`, and its `Debug` output is `***`.
+//! * The text is accessible only through [`Secret::reveal`], so every use is easy to find.
+//! * Clones share one copy of the text, which is zeroed when the last clone is dropped.
+//! * Values of equal length are compared in constant time.
 
 use std::fmt;
 use std::sync::Arc;
 
 use zeroize::Zeroizing;
 
-/// A password, digest or pass phrase out of the configuration. Printing one does not compile:
+/// A password, digest or passphrase from the configuration. Code that tries to display one does not compile:
 ///
 /// ```compile_fail,E0277
 /// println!("{}", oxkeeper::config::Secret::new("hunter2"));
@@ -22,23 +21,24 @@ use zeroize::Zeroizing;
 pub struct Secret(Arc<Zeroizing<String>>);
 
 impl Secret {
-    /// Takes `text` over. A borrowed text is copied: its owner has to wipe the original.
+    /// Takes ownership of `text`. A borrowed string is copied, and the caller remains responsible for wiping
+    /// the original.
     pub fn new(text: impl Into<String>) -> Self {
         Secret(Arc::new(Zeroizing::new(text.into())))
     }
 
-    /// The text itself, for the one place that needs it.
+    /// Returns the secret text. Call this only where the value itself is needed.
     pub fn reveal(&self) -> &str {
         &self.0
     }
 
-    /// Whether there is no text at all (ZooKeeper's "no password").
+    /// Returns whether the secret is empty, which ZooKeeper treats as "no password".
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether `proof`, which a client sent, is this text. The duration tells nothing but
-    /// whether the lengths differ.
+    /// Returns whether `proof`, as sent by a client, equals the secret. The time taken reveals only whether
+    /// the lengths differ.
     pub fn is(&self, proof: &[u8]) -> bool {
         let text = self.0.as_bytes();
         text.len() == proof.len() && openssl::memcmp::eq(text, proof)

@@ -1,8 +1,7 @@
-//! Which files hold secrets, as far as a configuration names them.
+//! Lists the configured files that contain secrets.
 //!
-//! # Invariants
-//!
-//! * Nothing is looked up on the disk here: whether others may read a file is for the I/O layer.
+//! This module does not access the files. `oxkeeper check` and the server's startup code use the list to
+//! check their permissions.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,20 +10,21 @@ use super::load::Loaded;
 use super::report::KeyReport;
 use super::settings::{Settings, Store, TlsSide};
 
-/// A file with a secret in it.
+/// A file that contains a secret.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SecretFile {
     pub path: PathBuf,
-    /// What it is, for a message.
+    /// A description of the file for use in messages, such as "a keytab".
     pub what: &'static str,
 }
 
-/// Every file that `loaded` and `settings` name, each once, in the order of their paths.
+/// Returns the files with secrets that the configuration consists of or refers to, sorted by path and without
+/// duplicates.
 pub fn named(loaded: &Loaded, settings: &Settings) -> Vec<SecretFile> {
     let mut files: BTreeMap<PathBuf, &'static str> = BTreeMap::new();
     let in_a_file = |key: &&KeyReport| key.is_secret && key.line.is_some();
     for key in loaded.keys.iter().filter(in_a_file) {
-        files.insert(PathBuf::from(&key.source), "a configuration with secrets");
+        files.insert(PathBuf::from(&key.source), "a configuration file with secrets");
     }
     if let (Some(path), Some(jaas)) = (&settings.auth.login_config, &loaded.jaas) {
         let modules = || jaas.sections.iter().flat_map(|section| &section.modules);
@@ -44,10 +44,11 @@ pub fn named(loaded: &Loaded, settings: &Settings) -> Vec<SecretFile> {
     files.into_iter().map(|(path, what)| SecretFile { path, what }).collect()
 }
 
-/// Private keys and pass phrases. A trust store holds no secret; its pass phrase is one.
+/// Returns the key store and the password files of one TLS configuration. The trust store itself is not
+/// secret, but its password is.
 fn stores(side: &TlsSide) -> Vec<(PathBuf, &'static str)> {
     let mut files = Vec::new();
-    let phrase = |store: &Store| store.password_path.clone().map(|path| (path, "a pass phrase"));
+    let phrase = |store: &Store| store.password_path.clone().map(|path| (path, "a password file"));
     files.extend(side.key_store.location.clone().map(|path| (path, "a key store")));
     files.extend(phrase(&side.key_store));
     files.extend(phrase(&side.trust_store));

@@ -1,44 +1,45 @@
-//! `conf/java.env` and `zookeeper-env.sh`: shell assignments, read without a shell.
+//! Reads variable assignments from shell files such as `conf/java.env` and `zookeeper-env.sh`, without
+//! running a shell.
 //!
-//! Understood: `[export] NAME=word ...`, `NAME+=word`, comments, quotes, escapes, line
-//! continuation, `$NAME`, `${NAME}`, `${NAME:-word}` and `${NAME-word}`. Anything that
-//! would need a shell (substitutions, conditions, loops) is skipped and named.
+//! The parser supports `[export] NAME=word ...`, `NAME+=word`, comments, quotes, escapes, line continuations,
+//! `$NAME`, `${NAME}`, `${NAME:-word}` and `${NAME-word}`. Anything that would need a real shell, such as a
+//! command substitution, a conditional or a loop, is skipped and reported.
 //!
 //! # Invariants
 //!
-//! * Total; expanded text is bounded by [`CONFIG_MAX_BYTES`] in all.
-//! * Nothing is run, and an assignment under a condition is never taken.
+//! * Parsing never panics, and the total size of the expanded text is limited to [`CONFIG_MAX_BYTES`].
+//! * No command is ever executed, and a conditional assignment is never applied.
 
 use std::collections::BTreeMap;
 
 use crate::limits::CONFIG_MAX_BYTES;
 
-/// What a file assigns.
+/// The assignments found in a shell file.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Assignments {
-    /// Variable to its last value and the line of that assignment.
+    /// The last value of each variable and the line of that assignment, by variable name.
     pub vars: BTreeMap<String, (String, usize)>,
-    /// Lines that would need a shell, each with the reason.
+    /// The lines that were skipped because they need a shell, each with the reason.
     pub skipped: Vec<(usize, &'static str)>,
 }
 
 impl std::fmt::Debug for Assignments {
-    // A value may carry a password.
+    // A value may contain a password.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let names: Vec<&String> = self.vars.keys().collect();
         write!(f, "Assignments({names:?}, skipped {:?})", self.skipped)
     }
 }
 
-/// The text grew past [`CONFIG_MAX_BYTES`] while its variables were expanded.
+/// The file, or the text produced by expanding its variables, exceeds [`CONFIG_MAX_BYTES`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TooLarge;
 
-/// Reads assignments; `environment` answers for variables the text does not assign.
+/// Parses the assignments in `text`. `environment` looks up variables that the text itself has not assigned.
 ///
 /// # Errors
 ///
-/// [`TooLarge`] when the text or its expansion passes the bound.
+/// Returns [`TooLarge`] if the text or its expansion exceeds the size limit.
 pub fn parse_assignments(
     text: &str,
     environment: &dyn Fn(&str) -> Option<String>,
@@ -60,7 +61,8 @@ pub fn parse_assignments(
     Ok(reader.out)
 }
 
-/// Removes white space and one pair of quotes around a value that was written as if a shell would read it.
+/// Trims whitespace and removes one pair of surrounding quotes from a value that was quoted as if for a
+/// shell.
 pub fn unquote(value: &str) -> &str {
     let value = value.trim();
     let inside =
@@ -68,27 +70,29 @@ pub fn unquote(value: &str) -> &str {
     inside('"').or_else(|| inside('\'')).map_or(value, str::trim)
 }
 
-/// A word of a command. `trouble` says why it could not be read without a shell.
+/// One word of a command, after quote removal and expansion.
 #[derive(Default)]
 struct Word {
     text: String,
+    /// The reason why the word cannot be evaluated without a shell, if any.
     trouble: Option<&'static str>,
 }
 
 struct Reader<'a> {
     chars: std::iter::Peekable<std::str::Chars<'a>>,
     line: usize,
-    /// Open `if`, `case`, loops and braces.
+    /// The number of enclosing `if`, `case`, loop and brace blocks.
     depth: usize,
+    /// How many more bytes of expanded text may be produced.
     budget: usize,
     environment: &'a dyn Fn(&str) -> Option<String>,
     out: Assignments,
 }
 
-const SUBSTITUTION: &str = "a command substitution needs a shell";
-const CONDITION: &str = "an assignment under a condition needs a shell";
-const COMMAND: &str = "a command; only assignments are read";
-const EXPANSION: &str = "this kind of ${...} needs a shell";
+const SUBSTITUTION: &str = "the assignment was skipped, because command substitution needs a shell";
+const CONDITION: &str = "the assignment was skipped, because evaluating its condition needs a shell";
+const COMMAND: &str = "the command was skipped, because only variable assignments are read";
+const EXPANSION: &str = "the assignment was skipped, because this form of ${...} needs a shell";
 
 impl Reader<'_> {
     fn bump(&mut self) -> Option<char> {
@@ -97,7 +101,7 @@ impl Reader<'_> {
         Some(c)
     }
 
-    /// Reads one command up to its end and takes its assignments.
+    /// Parses one command, up to a newline or semicolon, and applies its assignments.
     fn command(&mut self) -> Result<(), TooLarge> {
         let line = self.line;
         let mut words = Vec::new();
@@ -117,7 +121,8 @@ impl Reader<'_> {
                     self.bump();
                     break;
                 }
-                // `a && b`, `a || b`, `a | b`, `a &`, `(a)`, redirections.
+                // Operators such as `a && b`, `a || b`, `a | b`, `a &`, `(a)` and redirections. An assignment
+                // in such a command is treated as conditional.
                 Some('&' | '|' | '(' | ')' | '<' | '>') => {
                     self.bump();
                     joined = true;
@@ -128,7 +133,8 @@ impl Reader<'_> {
         self.take(line, &words, joined)
     }
 
-    /// Takes the assignments of one command, or says why it does not.
+    /// Applies the assignments of one command, or records why they were skipped. `joined` is set if the
+    /// command contains an operator.
     fn take(&mut self, line: usize, words: &[Word], joined: bool) -> Result<(), TooLarge> {
         let keyword = words.first().map_or("", |w| w.text.as_str());
         let opens_body = words.last().is_some_and(|w| w.text == "{");
@@ -145,6 +151,8 @@ impl Reader<'_> {
         let exported = words.first().is_some_and(|w| w.text == "export");
         let words = words.get(usize::from(exported)..).unwrap_or_default();
         let pairs: Vec<_> = words.iter().map(|w| (w, assignment(&w.text))).collect();
+        // In `NAME=value command`, the assignment applies only to that command. `export NAME` without a value
+        // is harmless.
         if !exported && pairs.iter().any(|(_, pair)| pair.is_none()) {
             self.out.skipped.push((line, COMMAND));
             return Ok(());
@@ -163,7 +171,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Reads one word, quotes removed and variables expanded.
+    /// Parses one word, removing quotes and expanding variables.
     fn word(&mut self) -> Result<Word, TooLarge> {
         let mut word = Word::default();
         let mut quoted = false;
@@ -210,7 +218,7 @@ impl Reader<'_> {
         }
     }
 
-    /// `$NAME`, `${...}`, `$(...)`.
+    /// Parses `$NAME`, `${...}` or `$(...)`.
     fn dollar(&mut self, word: &mut Word) -> Result<(), TooLarge> {
         self.bump();
         match self.chars.peek() {
@@ -284,7 +292,7 @@ impl Reader<'_> {
     }
 }
 
-/// `NAME=value` or `NAME+=value`, taken apart.
+/// Splits `NAME=value` or `NAME+=value` into the name, whether it appends, and the value.
 fn assignment(word: &str) -> Option<(&str, bool, &str)> {
     let (left, value) = word.split_once('=')?;
     let (name, append) = match left.strip_suffix('+') {

@@ -1,12 +1,14 @@
-//! Where settings come from, and which of them wins.
+//! Collects raw settings from all configuration sources, in order of precedence.
 //!
-//! From weakest to strongest: zoo.cfg, the shell files beside it (Debian's `environment`,
-//! `zookeeper-env.sh`, `java.env`), `SERVER_JVMFLAGS` and `JVMFLAGS` of the environment, the
-//! command line. Of equals the later wins, as in Java.
+//! From lowest to highest precedence, the sources are:
 //!
-//! # Invariants
+//! * zoo.cfg
+//! * the shell files next to it: Debian's `environment`, `zookeeper-env.sh` and `java.env`
+//! * the environment variables `SERVER_JVMFLAGS` and `JVMFLAGS`
+//! * the command line
 //!
-//! * Files are read by the caller's [`Files`]; nothing here touches the world.
+//! Within one source, a later setting overrides an earlier one, as in Java. This module does no I/O itself;
+//! the caller supplies the environment and reads the files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -22,50 +24,50 @@ use super::keys::{self, Key, PREFIX};
 use super::properties::{BadProperties, Entry, decode_text, parse_properties};
 use super::shell::parse_assignments;
 
-/// How the loader reads files.
+/// The loader's access to the file system.
 pub trait Files {
-    /// The content of a file of at most `limit` bytes (one more, if it is longer), or
-    /// `None` if there is none.
+    /// Returns the contents of a file, or `None` if it does not exist. If the file is longer than `limit`
+    /// bytes, only `limit + 1` bytes are returned, which lets the caller detect that it is too large.
     ///
     /// # Errors
     ///
-    /// The system's words for why it cannot be read.
+    /// Returns the operating system's error message if the file cannot be read.
     fn read(&self, path: &Path, limit: usize) -> Result<Option<Vec<u8>>, String>;
 
-    /// Whether `path` is a directory.
+    /// Returns whether `path` is a directory.
     fn is_directory(&self, _path: &Path) -> bool {
         false
     }
 
-    /// Whether two paths lead to the same file or directory.
+    /// Returns whether two paths refer to the same file or directory.
     fn is_same(&self, one: &Path, other: &Path) -> bool {
         one == other
     }
 }
 
-/// What the server is started from.
+/// The two ways to pass a configuration to the server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Invocation {
-    /// A zoo.cfg.
+    /// The path of a zoo.cfg file.
     File(PathBuf),
-    /// Java's other form: `port dataDir [tickTime [maxClientCnxns]]`.
+    /// ZooKeeper's positional form: `port dataDir [tickTime [maxClientCnxns]]`.
     Arguments(Vec<String>),
 }
 
-/// Everything the loader starts from.
+/// The input of the loader.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// zoo.cfg or arguments.
+    /// The zoo.cfg path or the positional arguments.
     pub invocation: Invocation,
-    /// Properties of the command line, `name=value` with or without `-D`.
+    /// System properties from the command line, as `name=value` with or without `-D`.
     pub properties: Vec<String>,
-    /// The environment; only variables with a row in the table of keys, and those that
-    /// `java.env` mentions, are looked at.
+    /// The process environment. The loader reads only the variables that it knows, and those that shell files
+    /// such as `java.env` refer to.
     pub environment: BTreeMap<String, String>,
 }
 
 impl Request {
-    /// A zoo.cfg and nothing else.
+    /// Creates a request for a zoo.cfg file, without properties or environment variables.
     pub fn file(path: impl Into<PathBuf>) -> Self {
         Request {
             invocation: Invocation::File(path.into()),
@@ -75,7 +77,7 @@ impl Request {
     }
 }
 
-/// How a setting was named.
+/// The name of a setting, and whether it was written as a key or as a system property.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Name {
     /// A key of zoo.cfg.
@@ -85,18 +87,21 @@ pub enum Name {
 }
 
 impl Name {
-    /// The text as it was written.
+    /// Returns the name as it was written.
     pub fn text(&self) -> &str {
         match self {
             Name::Key(text) | Name::Property(text) => text,
         }
     }
 
-    /// The row it belongs to with the id its value goes by, and whether it is only a
-    /// fallback for a property with ZooKeeper's prefix.
+    /// Looks the name up in the key table. Returns the table entry, the id under which the value is stored,
+    /// and whether the name is a fallback. A fallback is an unprefixed property, such as
+    /// `fsync.warningthresholdms`, that applies only if the form with `zookeeper.` is not set.
     pub fn resolve(&self) -> Option<(&'static Key, String, bool)> {
         match self {
             Name::Key(name) => {
+                // ZooKeeper turns any other zoo.cfg key into the property `zookeeper.<key>`. Oxkeeper
+                // additionally accepts properties such as `jute.maxbuffer` in zoo.cfg.
                 let prefixed = || keys::by_property(&format!("{PREFIX}{name}"));
                 let unprefixed = || keys::by_property(name).filter(|k| k.name.is_empty());
                 let key = keys::by_name(name).or_else(prefixed).or_else(unprefixed)?;
@@ -116,52 +121,52 @@ impl Name {
     }
 }
 
-/// One setting as somebody wrote it.
+/// One setting as it was written, before validation.
 #[derive(Clone)]
 pub struct Raw {
-    /// How it was named.
+    /// The key or property name.
     pub name: Name,
-    /// Its text, trimmed. May be a secret.
+    /// The trimmed value, which may be a secret.
     pub text: String,
-    /// Where it stands.
+    /// Where the setting appears.
     pub place: Place,
-    /// See [`Entry::lost_backslash`].
+    /// Whether unescaping removed a backslash from the value, which usually indicates a Windows path.
     pub lost_backslash: bool,
 }
 
-/// A JVM flag that means nothing here.
+/// A JVM flag that has no effect in Oxkeeper.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct IgnoredFlag {
-    /// Where it stands.
+    /// Where the flag appears.
     pub source: String,
-    /// The flag; values behind `=` are left out.
+    /// The flag, without any value after `=`.
     pub flag: String,
 }
 
-/// All settings in the order of their strength, weakest first.
+/// The settings from all sources, before validation.
 #[derive(Default)]
 pub struct Collected {
-    /// The settings.
+    /// The settings, from lowest to highest precedence.
     pub raws: Vec<Raw>,
-    /// Flags without meaning.
+    /// JVM flags that have no effect.
     pub ignored: Vec<IgnoredFlag>,
-    /// Where systemd has put credentials for this process.
+    /// The directory in which systemd has placed credentials for this process.
     pub credentials: Option<String>,
-    /// The level in `ZOO_LOG4J_PROP`.
+    /// The log level from `ZOO_LOG4J_PROP`.
     pub log_level: Option<String>,
     /// Monitoring options that already have a warning. `zkServer.sh` exports what the shell files assign, so
     /// the same option is often seen twice.
     reported: BTreeSet<String>,
 }
 
-/// Source name of command line arguments in findings.
+/// The source name that findings use for command-line arguments.
 pub const COMMAND_LINE: &str = "command line";
 
 const ENVIRONMENT_FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const AUTOCREATE_DISABLE: &str = "ZOO_DATADIR_AUTOCREATE_DISABLE";
-/// In the order in which Java's start script puts them on its command line.
+/// The variables that hold JVM flags, in the order in which ZooKeeper's start script passes them to the JVM.
 pub const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
-/// Debian's service passes `JAVA_OPTS` to the server, and its `zkServer.sh` the other two.
+/// Debian's service passes `JAVA_OPTS` to the server, and Debian's `zkServer.sh` passes the other two.
 const DEBIAN_FLAG_VARIABLES: [&str; 3] = ["JAVA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"];
 const DEBIAN_CONFIG_DIRECTORY: &str = "/etc/zookeeper/conf";
 /// Debian's init script reads this file after `environment`.
@@ -180,7 +185,7 @@ struct Assigned(String, Place);
 type Variables = BTreeMap<String, Assigned>;
 
 impl Collected {
-    /// Collects from all sources; what cannot be read becomes a finding.
+    /// Collects the settings from all sources. Sources that cannot be read are reported to `findings`.
     pub fn gather(request: &Request, files: &dyn Files, findings: &mut Findings) -> Self {
         let mut all = Collected::default();
         match &request.invocation {
@@ -223,7 +228,8 @@ impl Collected {
         all
     }
 
-    /// The last value of a system property, or the directory of credentials, for `${name}` in other files.
+    /// Looks up `${name}` for the JAAS file. Returns the credentials directory, or the value of the system
+    /// property with the highest precedence.
     pub fn property(&self, name: &str) -> Option<&str> {
         if name == credentials::VARIABLE {
             return self.credentials.as_deref();
@@ -245,23 +251,25 @@ impl Collected {
         });
     }
 
-    /// `port dataDir [tickTime [maxClientCnxns]]`.
+    /// Adds the positional arguments `port dataDir [tickTime [maxClientCnxns]]`.
     fn add_arguments(&mut self, arguments: &[String], findings: &mut Findings) {
         let place = Place::whole(COMMAND_LINE);
         if !(2..=4).contains(&arguments.len()) {
-            let what = format!("{} arguments where 1 to 4 are expected", arguments.len());
-            let cure = "give a configuration file, or: port dataDir [tickTime [maxClientCnxns]]";
+            let what = format!("expected 1 to 4 arguments, but got {}", arguments.len());
+            let cure = "pass a configuration file, or the arguments port dataDir [tickTime [maxClientCnxns]]";
             findings.error(&place, "", what, cure);
             return;
         }
-        // Without a file there is no limit unless one is given.
+        // Without a configuration file, `maxClientCnxns` defaults to unlimited. A fourth argument overrides
+        // this below.
         self.add(Name::Key("maxClientCnxns".to_owned()), "0".to_owned(), place.clone());
         for (key, text) in ["clientPort", "dataDir", "tickTime", "maxClientCnxns"].iter().zip(arguments) {
             self.add(Name::Key((*key).to_owned()), text.trim().to_owned(), place.clone());
         }
     }
 
-    /// Takes the variables that carry settings. Those named in `with_flags` hold JVM flags.
+    /// Adds the settings that come from shell or environment variables. `with_flags` lists the variables that
+    /// hold JVM flags.
     fn add_variables(
         &mut self,
         variable: &dyn Fn(&str) -> Option<Assigned>,
@@ -295,7 +303,8 @@ impl Collected {
         }
     }
 
-    /// Most JVM flags can be dropped silently. An agent or a JMX port usually feeds the site's monitoring.
+    /// Warns about a Java agent or a JMX port. Other JVM flags can be ignored silently, but these usually
+    /// feed the site's monitoring.
     fn check_monitoring(&mut self, flag: &Flag, place: &Place, findings: &mut Findings) {
         match flag {
             Flag::Ignored(text) if text.starts_with("-javaagent") => {
@@ -317,7 +326,8 @@ impl Collected {
     }
 }
 
-/// The variables of Debian's `environment` in `folder`, and of the defaults file that overrides it.
+/// Returns the variables from Debian's `environment` file in `folder`. If `folder` is Debian's configuration
+/// directory, those from `/etc/default/zookeeper` override them.
 fn read_debian_files(
     folder: &Path,
     request: &Request,
@@ -325,7 +335,8 @@ fn read_debian_files(
     findings: &mut Findings,
 ) -> Variables {
     let path = folder.join("environment");
-    // The name is a common one: /etc/environment belongs to PAM, and a directory is not Debian's file either.
+    // `environment` is a common name. `/etc/environment` belongs to PAM, and a directory of that name is not
+    // Debian's file either.
     if folder == Path::new("/etc") || files.is_directory(&path) {
         return Variables::new();
     }
@@ -340,7 +351,7 @@ fn read_debian_files(
     variables
 }
 
-/// The variables that an optional shell file assigns; faults become findings.
+/// Returns the variables that an optional shell file assigns. Problems are reported to `findings`.
 fn read_shell_file(
     path: &Path,
     environment: &dyn Fn(&str) -> Option<String>,
@@ -352,12 +363,12 @@ fn read_shell_file(
         Ok(Some(bytes)) => bytes,
         Ok(None) => return Variables::new(),
         Err(why) => {
-            let cure = "make it readable or move it away";
+            let cure = "make the file readable by the server's user, or move it elsewhere";
             findings.error(&Place::whole(&source), "", why, cure);
             return Variables::new();
         }
     };
-    // A script that expands to more is as wrong as one that is longer.
+    // A script that expands beyond the size limit is reported like a file that exceeds it.
     let too_large = |_| BadProperties::TooLarge(CONFIG_MAX_BYTES + 1);
     let mut returns = false;
     let assignments = decode_text(&bytes).and_then(|text| {
@@ -367,8 +378,9 @@ fn read_shell_file(
     });
     if returns {
         let what =
-            "its lines end with carriage returns, which a shell takes into the values; they are left out";
-        findings.warn(&Place::whole(&source), "", what, "save it with the line ends of Unix");
+            "the lines end with carriage returns, which Oxkeeper ignores but a shell would include in \
+             the values";
+        findings.warn(&Place::whole(&source), "", what, "save the file with Unix line endings");
     }
     let assignments = match assignments {
         Ok(assignments) => assignments,
@@ -379,23 +391,23 @@ fn read_shell_file(
         }
     };
     for (line, why) in &assignments.skipped {
-        findings.warn(&Place::line(&source, *line), "", *why, "settings made there are not seen");
+        findings.warn(&Place::line(&source, *line), "", *why, "if this line configures the server, rewrite it as a plain assignment");
     }
     let located = |(name, (text, line))| (name, Assigned(text, Place::line(&source, line)));
     assignments.vars.into_iter().map(located).collect()
 }
 
-/// Reads a properties file that has to be there; faults become findings.
+/// Reads a required properties file. Problems are reported to `findings`.
 pub fn read_properties(path: &Path, files: &dyn Files, findings: &mut Findings) -> Option<Vec<Entry>> {
     let place = Place::whole(&path.display().to_string());
     let bytes = match files.read(path, CONFIG_MAX_BYTES) {
         Ok(Some(bytes)) => bytes,
         Ok(None) => {
-            findings.error(&place, "", "there is no such file", "give the path of a configuration");
+            findings.error(&place, "", "the file does not exist", "check the path of the configuration file");
             return None;
         }
         Err(why) => {
-            findings.error(&place, "", why, "make it readable for the user the server runs as");
+            findings.error(&place, "", why, "make the file readable by the server's user");
             return None;
         }
     };

@@ -1,16 +1,13 @@
-//! The nearest right key for a wrong one.
-//!
-//! # Invariants
-//!
-//! * Work is bounded: keys past [`LONGEST`] characters have no neighbour.
+//! Suggests the key that was probably meant when a configuration contains an unknown one.
 
 use super::keys::{self, DOCUMENTED_ALIASES, PREFIX};
 use super::sources::Name;
 
-/// Longest text compared, in characters; the longest real key has 60.
+/// The maximum length, in characters, of a name for which a suggestion is computed. This bounds the work. The
+/// longest real key has about 60 characters.
 pub const LONGEST: usize = 96;
 
-/// The right name that somebody may have meant: a key, or a property as `-D` has it.
+/// Returns the key or system property that the operator probably meant by the unknown `name`.
 pub fn neighbour(name: &Name) -> Option<String> {
     let written = name.text();
     let bare = written.strip_prefix(PREFIX).unwrap_or(written);
@@ -21,30 +18,32 @@ pub fn neighbour(name: &Name) -> Option<String> {
     let names = || keys::all().map(|k| k.name).filter(plain);
     let properties = || keys::all().filter(|k| !k.is_environment()).map(|k| k.property).filter(plain);
     let near = match (name, keys::by_name(bare)) {
-        // The prefix belongs to the property, not to the key.
+        // The `zookeeper.` prefix belongs only on the system property, not on the zoo.cfg key.
         (Name::Key(_), Some(_)) if bare != written => Some(bare),
         (Name::Key(_), _) => nearest(bare, names()).or_else(|| nearest(written, properties())),
         (Name::Property(_), Some(key)) if !key.property.is_empty() => {
             return Some(format!("-D{PREFIX}{bare}"));
         }
-        // A key that has no property stands in zoo.cfg only.
+        // This key has no system property, so it must be set in zoo.cfg.
         (Name::Property(_), Some(_)) => Some(bare),
         (Name::Property(_), None) => nearest(written, properties()),
     };
     near.map(str::to_owned)
 }
 
-/// The candidate with the smallest edit distance (case counts less than letters), if
-/// it is near enough to be what was meant. The first wins among equals.
+/// Returns the candidate with the smallest edit distance to `wrong`, if it is close enough to be a plausible
+/// typo. A difference in case counts less than a different letter. In a tie, the first candidate is returned.
 pub fn nearest<'a>(wrong: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let wrong: Vec<char> = wrong.chars().take(LONGEST + 1).collect();
     if wrong.is_empty() || wrong.len() > LONGEST {
         return None;
     }
+    // Allow one edit plus one per five characters, up to three. `distance` counts each edit as 2.
     let limit = 2 * (1 + wrong.len() / 5).min(3);
     let mut best: Option<(usize, &str)> = None;
     for candidate in candidates {
-        // Keys are ASCII: as long in bytes as in letters. Most candidates end here.
+        // The difference in length is a lower bound on the number of edits, and rules out most candidates
+        // cheaply. Keys are ASCII, so their length in bytes equals their length in characters.
         if candidate.len().abs_diff(wrong.len()) * 2 > limit {
             continue;
         }
@@ -58,9 +57,13 @@ pub fn nearest<'a>(wrong: &str, candidates: impl Iterator<Item = &'a str>) -> Op
     best.map(|(_, candidate)| candidate)
 }
 
-/// Twice the edit distance with swaps of neighbours; a difference in case costs 1. Something above `limit` as soon as
-/// it is known to be above: most candidates are far after a few letters.
+/// Computes the edit distance between `a` and `b`. An insertion, deletion, substitution or swap of adjacent
+/// characters costs 2, and a difference in case costs 1.
+///
+/// Returns `limit + 1` as soon as the distance is known to exceed `limit`, which for most candidates is after
+/// a few characters.
 fn distance(a: &[char], b: &[char], limit: usize) -> usize {
+    // Only three rows of the distance matrix are kept: the current one and the two before it.
     let mut before = vec![0; b.len() + 1];
     let mut last: Vec<usize> = (0..=b.len()).map(|j| j * 2).collect();
     let mut row = last.clone();
@@ -80,7 +83,8 @@ fn distance(a: &[char], b: &[char], limit: usize) -> usize {
             row[j + 1] = best;
         }
         previous_a = Some(x);
-        // A swap reaches over one row: two rows above the limit, and nothing comes back.
+        // A swap refers back two rows, so the distance is certain to exceed the limit only when two
+        // consecutive rows do.
         let was_near = near;
         near = row.iter().any(|d| *d <= limit);
         if !near && !was_near {

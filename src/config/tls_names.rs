@@ -1,11 +1,10 @@
-//! Protocols and cipher suites that the TLS engine has, by their Java names.
+//! The supported TLS protocol versions and cipher suites, under their Java names.
 //!
-//! # Invariants
-//!
-//! * The table is complete: `tls` builds its engine from these names and proves in a test that it
-//!   knows each of them.
+//! The `tls` module configures the TLS library from these names, and has a test that the library supports
+//! each of them.
 
-/// Cipher suites by their Java (IANA) names, the best first; all of them authenticate what they encrypt.
+/// The supported cipher suites under their Java (IANA) names, in order of preference. All of them use
+/// authenticated encryption.
 pub const SUITES: [&str; 9] = [
     "TLS_AES_256_GCM_SHA384",
     "TLS_AES_128_GCM_SHA256",
@@ -18,16 +17,18 @@ pub const SUITES: [&str; 9] = [
     "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
-/// Protocol versions.
+/// The supported protocol versions.
 pub const PROTOCOLS: [&str; 2] = ["TLSv1.3", "TLSv1.2"];
 
-/// What is not in the engine, in the order in which it was asked for.
+/// Returns the names in `asked` that are not in `known`, in their original order.
 pub fn unknown<'a>(asked: &'a [String], known: &[&str]) -> Vec<&'a str> {
     asked.iter().map(|s| s.trim()).filter(|s| !s.is_empty() && !known.contains(s)).collect()
 }
 
-/// The protocol versions that a side allows: those listed, else the single one of `protocol`, else both.
-/// (`TLS`, Java's name of the whole family, is both.)
+/// Returns the supported protocol versions that a TLS configuration allows.
+///
+/// `enabled` takes precedence if it is not empty. Otherwise `protocol` selects a single version. If
+/// `protocol` is unset or is `TLS`, Java's name for the whole family, both versions are allowed.
 pub fn versions(protocol: Option<&str>, enabled: &[String]) -> Vec<&'static str> {
     let asked: Vec<&str> = match (enabled, protocol) {
         ([], None | Some("TLS")) => PROTOCOLS.to_vec(),

@@ -1,8 +1,9 @@
-//! Rules about TLS: what the engine lacks, what is missing, what weakens.
+//! Validates the TLS settings, and reports those that are unsupported, missing or weaken security.
 //!
 //! # Invariants
 //!
-//! * Whatever would stop the start in `tls` is an error here already, so that `oxkeeper check` tells it.
+//! * Settings that the `tls` module would reject at startup are already errors here, so that `oxkeeper check`
+//!   reports them.
 
 use super::finding::{Findings, Severity, clip};
 use super::keys::PREFIX;
@@ -12,10 +13,11 @@ use super::rules::at;
 use super::settings::{ClientAuth, Settings, StoreKind, TlsSide};
 use super::tls_names::{PROTOCOLS, SUITES, unknown, versions};
 
-/// What the keys of the metrics listener begin with.
+/// The prefix of the metrics listener's TLS keys.
 const METRICS: &str = "metricsProvider.ssl.";
 
-/// Checks all sides, as far as they are used.
+/// Checks the TLS settings for clients, for the quorum and for the metrics listener. Key stores and trust
+/// stores are required only where TLS is enabled.
 pub fn check(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     let client = &settings.client;
     let clients = client.secure_client_port.is_some() || client.port_unification;
@@ -29,26 +31,28 @@ pub fn check(given: &ParsedValues, settings: &Settings, findings: &mut Findings)
     let admin = &settings.admin;
     if admin.enable_server && admin.need_client_auth && !admin.force_https {
         let (key, what) =
-            ("admin.needClientAuth", "the admin server also takes plain HTTP, without a certificate");
+            ("admin.needClientAuth", "the admin server also accepts plain HTTP, which needs no client certificate");
         findings.warn(&at(given, key), key, what, "set admin.forceHttps=true");
     }
     if clients && settings.auth.ssl_auth_provider != "x509" {
         let what = format!(
-            "{}: certificates name clients by the scheme x509 alone",
+            "{} is not supported, because client certificates always use the x509 scheme",
             clip(&settings.auth.ssl_auth_provider)
         );
-        findings.error(&at(given, "ssl.authProvider"), "ssl.authProvider", what, "drop it");
+        findings.error(&at(given, "ssl.authProvider"), "ssl.authProvider", what, "remove this setting");
     }
 }
 
-/// Errors of a side that nobody speaks are warnings: nothing reads its keys, and ZooKeeper starts, too.
+/// Downgrades errors to warnings for TLS and metrics keys whose feature is disabled. Those keys are never
+/// read, and ZooKeeper also starts with such a configuration.
 pub fn relax(settings: &Settings, findings: &mut Findings, keys: &mut [KeyReport]) {
     let client = &settings.client;
     let (quorum, admin, metrics) = (&settings.quorum, &settings.admin, &settings.metrics);
     let between = quorum.is_distributed() && (quorum.ssl_quorum || quorum.port_unification);
     let https = admin.enable_server && (admin.force_https || admin.port_unification);
+    // The first matching prefix decides, so `ssl.quorum.` must precede `ssl.`.
     let sides = [
-        // The admin server has the certificates of the quorum.
+        // The admin server uses the quorum's certificates for HTTPS.
         ("ssl.quorum.", between || https),
         ("ssl.", client.secure_client_port.is_some() || client.port_unification),
         (METRICS, metrics.prometheus && metrics.https_port.is_some()),
@@ -61,16 +65,17 @@ pub fn relax(settings: &Settings, findings: &mut Findings, keys: &mut [KeyReport
     for finding in &mut findings.0 {
         if finding.severity == Severity::Error && finding.key.as_deref().is_some_and(is_idle) {
             finding.severity = Severity::Warning;
-            finding.message.push_str("; nothing reads it while that side is off");
+            finding.message.push_str("; the key is ignored while the feature that uses it is disabled");
         }
     }
     for key in keys.iter_mut().filter(|key| is_idle(&key.key)) {
         if matches!(key.verdict, Verdict::Wrong { .. } | Verdict::Refused { .. }) {
-            key.verdict = Verdict::NoMeaning { why: "that side is off".to_owned() };
+            key.verdict = Verdict::NoMeaning { why: "the feature that uses this key is disabled".to_owned() };
         }
     }
 }
 
+/// Checks the TLS keys that start with `prefix`. `used` says whether TLS is enabled for these connections.
 fn check_side(given: &ParsedValues, prefix: &str, side: &TlsSide, used: bool, findings: &mut Findings) {
     let key = |name: &str| format!("{prefix}{name}");
     check_protocols(given, prefix, side, findings);
@@ -82,13 +87,13 @@ fn check_side(given: &ParsedValues, prefix: &str, side: &TlsSide, used: bool, fi
             .is_some_and(|l| l.extension().is_some_and(|e| e.eq_ignore_ascii_case("bcfks")));
         if store.kind == Some(StoreKind::Bcfks) || (store.kind.is_none() && by_name) {
             let id = key(&format!("{name}.location"));
-            let cure = "convert it: keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12";
-            findings.error(&at(given, &id), &id, "a BCFKS store, which cannot be read here", cure);
+            let cure = "convert it with keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12";
+            findings.error(&at(given, &id), &id, "stores in the BCFKS format are not supported", cure);
         }
     }
     let id = key("crl");
     if side.crl && side.crl_path.is_empty() {
-        let what = "true, but revocation lists are read from files and none is named";
+        let what = "this key is true, but no file with a certificate revocation list is configured";
         findings.error(&at(given, &id), &id, what, format!("add {prefix}crlPath=/path/to/list.pem"));
     }
     if !used {
@@ -96,31 +101,31 @@ fn check_side(given: &ParsedValues, prefix: &str, side: &TlsSide, used: bool, fi
     }
     let id = key("keyStore.location");
     if side.key_store.location.is_none() {
-        let cure = "name the file with the server's key and certificate";
-        findings.error(&at(given, &id), &id, "not set, but TLS is on", cure);
+        let cure = "set it to the file that holds the server's key and certificate";
+        findings.error(&at(given, &id), &id, "TLS is enabled, but no key store is configured", cure);
     }
     let id = key("trustStore.location");
     if side.trust_store.location.is_none() && side.client_auth != ClientAuth::None {
         let off =
-            if prefix == METRICS { "need.client.auth and want.client.auth=false" } else { "clientAuth=none" };
-        let cure = format!("name the file with the trusted authorities, or set {prefix}{off}");
-        findings.error(&at(given, &id), &id, "not set, but certificates are asked for", cure);
+            if prefix == METRICS { "need.client.auth=false and metricsProvider.ssl.want.client.auth=false" } else { "clientAuth=none" };
+        let cure = format!("set it to the file that holds the trusted CA certificates, or set {prefix}{off}");
+        findings.error(&at(given, &id), &id, "client certificates are requested, but no trust store is configured", cure);
     }
 }
 
 fn check_protocols(given: &ParsedValues, prefix: &str, side: &TlsSide, findings: &mut Findings) {
     let enabled = format!("{prefix}enabledProtocols");
     for name in unknown(&side.enabled_protocols, &PROTOCOLS) {
-        let what = format!("{} is not spoken here", clip(name));
-        findings.warn(&at(given, &enabled), &enabled, what, "TLSv1.3 and TLSv1.2 are");
+        let what = format!("the protocol {} is not supported", clip(name));
+        findings.warn(&at(given, &enabled), &enabled, what, "use TLSv1.3, TLSv1.2 or both");
     }
     let versions = versions(side.protocol.as_deref(), &side.enabled_protocols);
     let id = if side.enabled_protocols.is_empty() { format!("{prefix}protocol") } else { enabled };
     if versions.is_empty() {
-        findings.error(&at(given, &id), &id, "leaves no TLS version", "list TLSv1.3, TLSv1.2 or both");
+        findings.error(&at(given, &id), &id, "this setting does not allow any supported TLS version", "use TLSv1.3, TLSv1.2 or both");
     } else if versions == ["TLSv1.3"] && prefix == "ssl." {
-        let what = "TLS 1.3 alone: clients before ZooKeeper 3.9 speak TLS 1.2 unless they are configured";
-        findings.note(&at(given, &id), &id, what, "drop the key for both versions");
+        let what = "only TLS 1.3 is enabled, but clients older than ZooKeeper 3.9 use TLS 1.2 by default";
+        findings.note(&at(given, &id), &id, what, "remove this key to allow both versions");
     }
 }
 
@@ -130,15 +135,15 @@ fn check_suites(given: &ParsedValues, id: &str, side: &TlsSide, findings: &mut F
         return;
     }
     if missing.len() == side.ciphersuites.len() {
-        let cure = "list suites with AES GCM or ChaCha20 (TLS_AES_*, TLS_ECDHE_*), or drop the key";
-        findings.error(&at(given, id), id, "none of these suites is in the TLS engine", cure);
+        let cure = "list suites that use AES-GCM or ChaCha20 (TLS_AES_*, TLS_ECDHE_*), or remove this key";
+        findings.error(&at(given, id), id, "none of these cipher suites is supported", cure);
     } else {
-        let what = format!("not in the TLS engine: {}", clip(&missing.join(", ")));
+        let what = format!("these cipher suites are not supported and are ignored: {}", clip(&missing.join(", ")));
         findings.warn(
             &at(given, id),
             id,
             what,
-            "drop them: suites without forward secrecy or with CBC are gone",
+            "remove them; suites that use CBC or lack forward secrecy are not available",
         );
     }
 }

@@ -1,43 +1,45 @@
-//! What people write into values that Java's properties do not know: quotes around them, comments behind them.
+//! Detects common mistakes in property values: surrounding quotes, trailing comments and look-alike Unicode
+//! characters.
 //!
-//! # Invariants
-//!
-//! * Only said, never corrected: ZooKeeper takes such a value as it stands, and so does this.
+//! Java's properties format treats all of these as part of the value. To stay compatible with ZooKeeper,
+//! Oxkeeper reports them but never corrects them.
 
 use super::keys::Kind;
 
-/// Marks that open a quotation, and those that close it; editors make the round ones.
+/// The opening and the closing quotation marks, including the typographic ones that word processors insert.
 const QUOTES: [&[char]; 2] = [&['"', '\'', '\u{201c}', '\u{201e}'], &['"', '\'', '\u{201c}', '\u{201d}']];
 
-/// Characters that look like others: input methods, word processors and web pages leave them.
+/// Returns a message if `text` contains an invisible character or one that resembles an ASCII character.
+/// These typically come from input methods, word processors or web pages.
 pub fn odd_character(text: &str) -> Option<&'static str> {
     text.chars().find_map(|c| match c {
-        '\u{ff01}'..='\u{ff5e}' => Some("a full-width character stands in it"),
+        '\u{ff01}'..='\u{ff5e}' => Some("the text contains a full-width character"),
         '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{3000}' => {
-            Some("a blank in it is none of the keyboard")
+            Some("the text contains a non-ASCII space")
         }
         '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
-            Some("an invisible character stands in it")
+            Some("the text contains an invisible character")
         }
         _ => None,
     })
 }
 
-/// What is odd about a value, and its cure. Free texts and secrets may hold anything.
+/// Returns a message and a remedy if the value looks like a mistake. Free-form text and secrets may contain
+/// anything, so they are not checked.
 pub fn of(kind: Kind, text: &str) -> Option<(&'static str, &'static str)> {
     if matches!(kind, Kind::Text | Kind::Secret | Kind::Environment) {
         return None;
     }
     let commented = text.split_once('#').is_some_and(|(before, _)| before.ends_with([' ', '\t']));
     if commented {
-        return Some(("what stands behind # belongs to the value", "write comments on lines of their own"));
+        return Some(("the text after # is part of the value", "put comments on their own lines"));
     }
     if let Some(odd) = odd_character(text) {
-        return Some((odd, "type it again"));
+        return Some((odd, "retype the value"));
     }
     let [open, close] = QUOTES;
     let quoted = text.chars().count() > 1 && text.starts_with(open) && text.ends_with(close);
-    quoted.then_some(("the quotes belong to the value", "drop them"))
+    quoted.then_some(("the quotes are part of the value", "remove them"))
 }
 
 #[cfg(test)]

@@ -1,29 +1,30 @@
-//! One text checked against its row of the key table.
+//! Validates a single value strictly against its entry in the key table. The `java_values` module adds
+//! ZooKeeper's leniency on top of this.
 //!
 //! # Invariants
 //!
-//! * A fault never repeats the text of a secret.
+//! * An error message never quotes the value of a secret.
 
 use super::digest_algorithm::DigestAlgorithm;
 use super::finding::clip;
 use super::interval;
 use super::keys::{Key, Kind};
 
-/// A value that passed its row's checks.
+/// A validated value.
 #[derive(Clone, PartialEq)]
 pub enum Value {
-    /// Of [`Kind::Bool`].
+    /// The value of a boolean key.
     Bool(bool),
-    /// Of [`Kind::Int`].
+    /// The value of an integer key.
     Int(i64),
-    /// Of [`Kind::Float`].
+    /// The value of a floating-point key.
     Float(f64),
-    /// Of every other kind; words are in the spelling of the table.
+    /// The value of any other key. A word from a fixed set is normalized to its spelling in the key table.
     Text(String),
 }
 
 impl std::fmt::Display for Value {
-    /// As zoo.cfg has it. Not for texts that may be secrets.
+    /// Formats the value as it would appear in zoo.cfg. Do not use this for values that may be secrets.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Value::Bool(v) => write!(f, "{v}"),
@@ -35,7 +36,7 @@ impl std::fmt::Display for Value {
 }
 
 impl std::fmt::Debug for Value {
-    // A text may be a password.
+    // A text value may be a password.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Value::Bool(v) => write!(f, "{v}"),
@@ -46,32 +47,33 @@ impl std::fmt::Debug for Value {
     }
 }
 
-/// What came of checking a text.
+/// The result of validating a value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Checked {
-    /// Fine.
+    /// The value is valid.
     Good(Value),
-    /// Usable after a change ZooKeeper makes, too: the value, what was changed, and the cure (may be empty).
+    /// The value is usable after an adjustment. Holds the adjusted value, a warning and a remedy, which may
+    /// be empty.
     Adjusted(Value, String, String),
-    /// As if it were not written: why, and the cure.
+    /// The setting is ignored and the default applies. Holds a warning and a remedy.
     Unset(String, String),
-    /// Wrong: what is wrong, and the cure.
+    /// The value is invalid. Holds an error message and a remedy.
     Wrong(String, String),
 }
 
-/// Checks `text` (already trimmed) against `key`.
+/// Validates `text`, which must already be trimmed, as a value of `key`.
 pub fn check(key: &Key, text: &str) -> Checked {
     match key.kind {
         Kind::Bool => match () {
             () if text.eq_ignore_ascii_case("true") => Checked::Good(Value::Bool(true)),
             () if text.eq_ignore_ascii_case("false") => Checked::Good(Value::Bool(false)),
-            () => wrong(text, "neither true nor false", "write true or false"),
+            () => wrong(text, "neither true nor false", "use true or false"),
         },
         Kind::Int { min, max, raise } => check_int(key, text, min, max, raise),
         Kind::Float(min, max) => match text.parse::<f64>() {
             Ok(v) if (min..=max).contains(&v) => Checked::Good(Value::Float(v)),
-            Ok(_) => wrong(text, "out of range", &format!("write a number from {min} to {max}")),
-            Err(_) => wrong(text, "not a number", "write a number such as 0.5"),
+            Ok(_) => wrong(text, "out of range", &format!("use a number from {min} to {max}")),
+            Err(_) => wrong(text, "not a number", "use a number such as 0.5"),
         },
         Kind::Word { of, exact } => {
             let same = |w: &&&str| {
@@ -81,30 +83,32 @@ pub fn check(key: &Key, text: &str) -> Checked {
                 Some(word) => Checked::Good(Value::Text((*word).to_owned())),
                 None => {
                     let words: Vec<&str> = of.iter().filter(|w| !w.is_empty()).copied().collect();
-                    let cure = format!("write one of: {}", words.join(", "));
-                    wrong(text, "not a known word", &cure)
+                    let cure = format!("use one of: {}", words.join(", "));
+                    wrong(text, "not one of the allowed values", &cure)
                 }
             }
         }
         Kind::Class { known, strict } => check_class(text, known, strict),
+        // Control characters usually come from a Windows path such as `C:\temp`, in which `\t` was read as an
+        // escape.
         Kind::Path if text.contains(|c: char| c.is_control()) => {
-            let what = "a path with control characters";
-            let cure = "write / between directories, or \\\\ for a backslash";
+            let what = "the path contains control characters";
+            let cure = "separate directories with /, or write \\\\ for a literal backslash";
             Checked::Wrong(what.to_owned(), cure.to_owned())
         }
         Kind::Path if text.is_empty() => {
-            Checked::Wrong("an empty path".to_owned(), "write a path or drop the line".to_owned())
+            Checked::Wrong("the path is empty".to_owned(), "set a path, or remove the line".to_owned())
         }
         Kind::Host if !is_host(text) => {
-            wrong(text, "neither a host name nor an address", "write one, or drop the line for all addresses")
+            wrong(text, "neither a host name nor an IP address", "correct the value, or remove the line to listen on all addresses")
         }
         Kind::Digest if DigestAlgorithm::from_name(text).is_none() => wrong(
             text,
             "not a known hash function",
-            &format!("write one of: {}", DigestAlgorithm::standard_names()),
+            &format!("use one of: {}", DigestAlgorithm::standard_names()),
         ),
         Kind::Interval if interval::parse(text).is_none() => {
-            let cure = "write a whole number of hours, or add one of the units ms, s, m, h and d: 30m";
+            let cure = "use a whole number of hours, or a number with the unit ms, s, m, h or d, such as 30m";
             wrong(text, "not a time interval", cure)
         }
         Kind::Digest
@@ -119,12 +123,14 @@ pub fn check(key: &Key, text: &str) -> Checked {
     }
 }
 
-/// Could it be the name or the address of a host? Whether there is one is for the I/O layer.
+/// Returns whether `text` could be a host name or an IP address. This checks only the syntax and does not
+/// resolve the name.
 pub fn is_host(text: &str) -> bool {
     !text.contains(|c: char| c.is_whitespace() || "\"'/,;#=*".contains(c))
 }
 
-/// The value of a row that nobody set, if its default is a value and not words.
+/// Returns the default value of `key`, or `None` if it has no default or the table only describes the default
+/// in words.
 pub fn default_of(key: &Key) -> Option<Value> {
     if key.default.starts_with("= ") {
         return None;
@@ -140,16 +146,17 @@ fn wrong(text: &str, what: &str, cure: &str) -> Checked {
 }
 
 fn check_int(key: &Key, text: &str, min: i64, max: i64, raise: Option<i64>) -> Checked {
-    // Java decodes system properties (0x10, 010) but not its zoo.cfg keys.
+    // ZooKeeper reads system properties with `Integer.decode`, which accepts `0x10` and `010`. It reads its
+    // zoo.cfg-only keys as decimal.
     let number = if key.property.is_empty() { text.parse().ok() } else { decode(text) };
     match number {
         None => wrong(text, "not a whole number", &example(key)),
         Some(n) if n < min || n > max => {
-            wrong(text, "out of range", &format!("write a number from {min} to {max}"))
+            wrong(text, "out of range", &format!("use a number from {min} to {max}"))
         }
         Some(n) => match raise {
             Some(least) if n < least => {
-                let what = format!("{n} is too small; {least} is used");
+                let what = format!("{n} is too small, so {least} is used");
                 Checked::Adjusted(Value::Int(least), what, String::new())
             }
             _ => Checked::Good(Value::Int(n)),
@@ -159,8 +166,8 @@ fn check_int(key: &Key, text: &str, min: i64, max: i64, raise: Option<i64>) -> C
 
 fn example(key: &Key) -> String {
     match key.default.parse::<i64>() {
-        Ok(default) => format!("write a number such as {default}"),
-        Err(_) => "write a number".to_owned(),
+        Ok(default) => format!("use a number such as {default}"),
+        Err(_) => "use a whole number".to_owned(),
     }
 }
 
@@ -170,18 +177,19 @@ fn check_class(text: &str, known: &[&str], strict: bool) -> Checked {
     }
     let what = format!("the Java class {} cannot be loaded", clip(text));
     if strict {
-        // The package is often what is missing.
+        // A common mistake is to omit the package name.
         let meant = known.iter().find(|class| class.rsplit('.').next() == Some(text));
         let cure = match meant {
-            Some(class) => format!("write the name in full: {class}"),
-            None => format!("built in are {}", known.join(", ")),
+            Some(class) => format!("use the fully qualified name {class}"),
+            None => format!("use one of the built-in classes: {}", known.join(", ")),
         };
         return Checked::Wrong(what, cure);
     }
-    Checked::Adjusted(Value::Text(text.to_owned()), format!("{what}; it is left out"), String::new())
+    Checked::Adjusted(Value::Text(text.to_owned()), format!("{what}, so it is ignored"), String::new())
 }
 
-/// `Integer.decode`: decimal, `0x` or `#` hexadecimal, a leading 0 octal, with a sign.
+/// Parses an integer like Java's `Integer.decode`: an optional sign followed by a decimal number, a
+/// hexadecimal number after `0x` or `#`, or an octal number after a leading `0`.
 fn decode(text: &str) -> Option<i64> {
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => ("-", digits),
@@ -193,6 +201,7 @@ fn decode(text: &str) -> Option<i64> {
         None if digits.len() > 1 && digits.starts_with('0') => (8, digits),
         None => (10, digits),
     };
+    // `from_str_radix` would accept a second sign here, which Java rejects.
     if !digits.starts_with(|c: char| c.is_ascii_hexdigit()) {
         return None;
     }

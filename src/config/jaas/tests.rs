@@ -1,4 +1,4 @@
-//! Tests of the parent module.
+//! Tests for the JAAS parser.
 
 use proptest::prelude::*;
 

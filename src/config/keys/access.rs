@@ -1,12 +1,8 @@
-//! Rows: ACLs, authentication providers, SASL and Kerberos of clients.
-//!
-//! # Invariants
-//!
-//! * As for the whole table.
+//! Key table entries for ACLs, authentication providers, and SASL and Kerberos authentication of clients.
 
 use super::row::*;
 
-/// Classes an `authProvider.N` may name: the schemes that are built in.
+/// The classes that `authProvider.N` accepts, which correspond to the built-in schemes.
 const PROVIDERS: Kind = Kind::Class {
     known: &[
         "org.apache.zookeeper.server.auth.DigestAuthenticationProvider",
@@ -20,42 +16,64 @@ const PROVIDERS: Kind = Kind::Class {
 
 table! {
     Area::Acl => {
-        "skipACL" "zookeeper.skipACL" YES_NO, "no" "" WORKS, "With `yes` no ACL is checked: everybody may do everything.";
-        "enforceQuota" "zookeeper.enforceQuota" BOOL, "false" "" WORKS, "Writes beyond a hard quota fail; with false no quota is checked.";
-        "enableEagerACLCheck" "zookeeper.enableEagerACLCheck" BOOL, "false" "" Status::NotImplemented("the leader checks every write"), "The server a client is connected to checks ACLs before it forwards a write.";
-        "DigestAuthenticationProvider.enabled" "zookeeper.DigestAuthenticationProvider.enabled" BOOL, "true" "" WORKS, "Offer the digest scheme.";
-        "DigestAuthenticationProvider.superDigest" "zookeeper.DigestAuthenticationProvider.superDigest" SECRET, "" "" WORKS, "`user:base64` of a digest identity that is also the super user.";
-        "DigestAuthenticationProvider.digestAlg" "zookeeper.DigestAuthenticationProvider.digestAlg" Kind::Digest, "SHA1" "" WORKS, "Hash of the digest scheme; the same on all servers. Case is ignored, and the JDK's aliases (SHA1, SHA256, object identifiers) are accepted.";
-        "IPAuthenticationProvider.usexforwardedfor" "zookeeper.IPAuthenticationProvider.usexforwardedfor" BOOL, "false" "" none("the address of an admin request is that of its socket: headers that claim another are never consulted"), "Take the address of an admin request from X-Forwarded-For.";
-        "X509AuthenticationProvider.superUser" "zookeeper.X509AuthenticationProvider.superUser" TEXT, "" "" WORKS, "X.500 name of a client certificate that is the super user.";
-        "letAnySaslUserDoX" "zookeeper.letAnySaslUserDoX" TEXT, "" "" WORKS, "Every SASL user matches entries with this id; refused where a SASL login is required.";
-        "ensembleAuthName" "zookeeper.ensembleAuthName" LIST, "" "" WORKS, "Names a client may give with the ensemble scheme, if that provider is registered.";
-        "authProvider.<n>" "zookeeper.authProvider.<n>" PROVIDERS, "" "" WORKS, "Register an authentication provider by its Java class; the built-in ones are known.";
-        "acl.compare.shortName" "zookeeper.acl.compare.shortName" BOOL, "false" "" WORKS, "Compare SASL ids of ACLs by their first component only, within the default realm (a key of FusionInsight MRS).";
+        "skipACL" "zookeeper.skipACL" YES_NO, "no" "" WORKS, "With `yes`, ACLs are not checked and every client can do everything.";
+        "enforceQuota" "zookeeper.enforceQuota" BOOL, "false" "" WORKS, "Reject writes that would exceed a hard quota. With false, quotas are not checked.";
+        "enableEagerACLCheck" "zookeeper.enableEagerACLCheck" BOOL, "false" "" Status::NotImplemented("the leader checks the ACLs of every write"), "Check ACLs on the server that the client is connected to, before a write is forwarded to \
+             the leader.";
+        "DigestAuthenticationProvider.enabled" "zookeeper.DigestAuthenticationProvider.enabled" BOOL, "true" "" WORKS, "Enable the digest authentication scheme.";
+        "DigestAuthenticationProvider.superDigest" "zookeeper.DigestAuthenticationProvider.superDigest" SECRET, "" "" WORKS, "The digest identity of the super user, as `user:base64`.";
+        "DigestAuthenticationProvider.digestAlg" "zookeeper.DigestAuthenticationProvider.digestAlg" Kind::Digest, "SHA1" "" WORKS, "Hash algorithm of the digest scheme. It must be the same on all servers. Case is ignored, \
+             and the JDK's aliases (SHA1, SHA256, object identifiers) are accepted.";
+        "IPAuthenticationProvider.usexforwardedfor" "zookeeper.IPAuthenticationProvider.usexforwardedfor" BOOL, "false" "" none("the client address of an admin request is always taken from the socket, never from an HTTP \
+             header"), "Take the client address of an admin request from the X-Forwarded-For header.";
+        "X509AuthenticationProvider.superUser" "zookeeper.X509AuthenticationProvider.superUser" TEXT, "" "" WORKS, "A client whose certificate has this X.500 name is the super user.";
+        "letAnySaslUserDoX" "zookeeper.letAnySaslUserDoX" TEXT, "" "" WORKS, "ACL entries with this id match every SASL-authenticated user. Not allowed when SASL \
+             authentication is required.";
+        "ensembleAuthName" "zookeeper.ensembleAuthName" LIST, "" "" WORKS, "Ensemble names that a client may present with the ensemble scheme. Applies only if that \
+             provider is registered.";
+        "authProvider.<n>" "zookeeper.authProvider.<n>" PROVIDERS, "" "" WORKS, "Registers an authentication provider by its Java class name. Only ZooKeeper's built-in \
+             providers are available.";
+        "acl.compare.shortName" "zookeeper.acl.compare.shortName" BOOL, "false" "" WORKS, "Compare SASL ids in ACLs by their first component only, for principals in the default \
+             realm. This key comes from FusionInsight MRS.";
     }
     Area::SaslClient => {
-        "superUser" "zookeeper.superUser" TEXT, "" "" WORKS, "The super user: the full principal of a Kerberos login, or a DIGEST-MD5 user. Names that rules make of principals play no part.";
-        "superUser.<suffix>" "zookeeper.superUser.<suffix>" TEXT, "" "" WORKS, "Further super users, written as superUser is.";
-        "SASLAuthenticationProvider.superPassword" "zookeeper.SASLAuthenticationProvider.superPassword" SECRET, "" "" WORKS, "DIGEST-MD5 password of the user super.";
-        "sessionRequireClientSASLAuth" "zookeeper.sessionRequireClientSASLAuth" BOOL, "false" "" WORKS, "Answer no request before the session is authenticated by SASL.";
-        "enforce.auth.enabled" "zookeeper.enforce.auth.enabled" BOOL, "false" "" WORKS, "Answer no request before the session is authenticated by one of enforce.auth.schemes.";
-        "enforce.auth.schemes" "zookeeper.enforce.auth.schemes" LIST, "" "" WORKS, "Schemes that enforce.auth.enabled accepts.";
-        "allowSaslFailedClients" "zookeeper.allowSaslFailedClients" BOOL, "false" "" WORKS, "Keep a connection open after its SASL exchange failed; refused where a SASL login is required.";
-        "sasl.serverconfig" "zookeeper.sasl.serverconfig" TEXT, "Server" "" WORKS, "JAAS section of the server.";
-        "kerberos.removeHostFromPrincipal" "zookeeper.kerberos.removeHostFromPrincipal" BOOL, "false" "" WORKS, "Drop /host from the SASL id.";
-        "kerberos.removeRealmFromPrincipal" "zookeeper.kerberos.removeRealmFromPrincipal" BOOL, "false" "" WORKS, "Drop @REALM from the SASL id.";
-        "kerberos.minReLoginTimeMs" "zookeeper.kerberos.minReLoginTimeMs" long(0), "60000" "ms" Status::NotImplemented("the time between two attempts cannot be set"), "Shortest time between two log-ins at the KDC.";
-        "security.auth_to_local" "zookeeper.security.auth_to_local" TEXT, "DEFAULT" "" WORKS, "Rules from a Kerberos principal to a short name, in the syntax of MIT and Hadoop; whoever no rule maps is known by its full principal.";
-        "kerberos.keytab" "zookeeper.kerberos.keytab" PATH, "" "" WORKS, "Keytab of this server's own Kerberos login, instead of a JAAS file; it is read for each login of a client, so that a new one needs no restart.";
-        "kerberos.principal" "zookeeper.kerberos.principal" TEXT, "zookeeper" "" WORKS, "This server's principal in kerberos.keytab: its first component alone (any key of that service is taken), or a full principal.";
-        "sessionsWithoutLogin.maxPerSource" "zookeeper.sessionsWithoutLogin.maxPerSource" from(1), "64" "sessions" WORKS, "Where a SASL login is required: sessions without one that an address may hold; its further connections are closed.";
-        "sessionsWithoutLogin.max" "zookeeper.sessionsWithoutLogin.max" from(1), "1000" "sessions" WORKS, "Where a SASL login is required: sessions without one of all addresses together.";
-        "sessionsWithoutLogin.timeoutMs" "zookeeper.sessionsWithoutLogin.timeoutMs" from(100), "10000" "ms" WORKS, "Where a SASL login is required: a connection that has not logged in after this time is closed.";
-        "sessionsWithoutLogin.maxBytes" "zookeeper.sessionsWithoutLogin.maxBytes" int(1024, 1 << 20), "163840" "bytes" WORKS, "Where a SASL login is required: most bytes that a connection may send before it is logged in, up to 1 MiB. Two large tickets of Active Directory fit.";
-        "kerberos.allowedRealms" "zookeeper.kerberos.allowedRealms" LIST, "" "" WORKS, "Realms whose principals may log in, separated by commas, the own one included; without it those of every trusted realm: rules map names of the default realm and of realms that their patterns write out, all others are known by their full principals.";
-        "requireKerberosConfig" "zookeeper.requireKerberosConfig" BOOL, "false" "" WORKS, "Fail when there is no Kerberos default realm.";
-        "kinit" "zookeeper.kinit" PATH, "/usr/bin/kinit" "" none("tickets are renewed in the process, no command is run"), "Command with which Java renews a ticket cache.";
-        "" "java.security.auth.login.config" PATH, "" "" WORKS, "The JAAS file. Java reads it only as -D flag; here zoo.cfg has it too.";
-        "" "java.security.krb5.conf" PATH, "= the system's" "" WORKS, "The Kerberos configuration.";
+        "superUser" "zookeeper.superUser" TEXT, "" "" WORKS, "The super user, as a full Kerberos principal or a DIGEST-MD5 user name. Short names \
+             produced by security.auth_to_local do not match.";
+        "superUser.<suffix>" "zookeeper.superUser.<suffix>" TEXT, "" "" WORKS, "Additional super users, in the same format as superUser.";
+        "SASLAuthenticationProvider.superPassword" "zookeeper.SASLAuthenticationProvider.superPassword" SECRET, "" "" WORKS, "DIGEST-MD5 password of the user `super`.";
+        "sessionRequireClientSASLAuth" "zookeeper.sessionRequireClientSASLAuth" BOOL, "false" "" WORKS, "Require a session to authenticate with SASL before its requests are served.";
+        "enforce.auth.enabled" "zookeeper.enforce.auth.enabled" BOOL, "false" "" WORKS, "Require a session to authenticate with one of enforce.auth.schemes before its requests are \
+             served.";
+        "enforce.auth.schemes" "zookeeper.enforce.auth.schemes" LIST, "" "" WORKS, "Authentication schemes that satisfy enforce.auth.enabled.";
+        "allowSaslFailedClients" "zookeeper.allowSaslFailedClients" BOOL, "false" "" WORKS, "Keep a connection open after its SASL authentication has failed. Not allowed when SASL \
+             authentication is required.";
+        "sasl.serverconfig" "zookeeper.sasl.serverconfig" TEXT, "Server" "" WORKS, "Name of the JAAS section that the server uses to authenticate clients.";
+        "kerberos.removeHostFromPrincipal" "zookeeper.kerberos.removeHostFromPrincipal" BOOL, "false" "" WORKS, "Remove the /host part of a principal when deriving its SASL id.";
+        "kerberos.removeRealmFromPrincipal" "zookeeper.kerberos.removeRealmFromPrincipal" BOOL, "false" "" WORKS, "Remove the @REALM part of a principal when deriving its SASL id.";
+        "kerberos.minReLoginTimeMs" "zookeeper.kerberos.minReLoginTimeMs" long(0), "60000" "ms" Status::NotImplemented("the interval between attempts is not configurable"), "Minimum time between two attempts to authenticate to the KDC.";
+        "security.auth_to_local" "zookeeper.security.auth_to_local" TEXT, "DEFAULT" "" WORKS, "Rules that map a Kerberos principal to a short name, in the syntax used by MIT Kerberos \
+             and Hadoop. A principal that matches no rule keeps its full name.";
+        "kerberos.keytab" "zookeeper.kerberos.keytab" PATH, "" "" WORKS, "The server's Kerberos keytab, as an alternative to a JAAS file. It is read each time a \
+             client authenticates, so you can replace it without a restart.";
+        "kerberos.principal" "zookeeper.kerberos.principal" TEXT, "zookeeper" "" WORKS, "The server's principal in kerberos.keytab. Give either a full principal, or only the \
+             service name to accept any key of that service.";
+        "sessionsWithoutLogin.maxPerSource" "zookeeper.sessionsWithoutLogin.maxPerSource" from(1), "64" "sessions" WORKS, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
+             one IP address. Further connections from that address are closed.";
+        "sessionsWithoutLogin.max" "zookeeper.sessionsWithoutLogin.max" from(1), "1000" "sessions" WORKS, "When SASL authentication is required, the maximum number of unauthenticated sessions from \
+             all addresses combined.";
+        "sessionsWithoutLogin.timeoutMs" "zookeeper.sessionsWithoutLogin.timeoutMs" from(100), "10000" "ms" WORKS, "When SASL authentication is required, a connection that has not authenticated within this \
+             time is closed.";
+        "sessionsWithoutLogin.maxBytes" "zookeeper.sessionsWithoutLogin.maxBytes" int(1024, 1 << 20), "163840" "bytes" WORKS, "When SASL authentication is required, the maximum number of bytes that a connection may \
+             send before it has authenticated. At most 1 MiB. The default is enough for two large \
+             Active Directory tickets.";
+        "kerberos.allowedRealms" "zookeeper.kerberos.allowedRealms" LIST, "" "" WORKS, "Realms whose principals may authenticate. The list must include the server's own realm. If \
+             unset, principals from every trusted realm may authenticate. In that case \
+             security.auth_to_local applies only to the default realm and to realms that a rule names \
+             explicitly, and all other principals keep their full names.";
+        "requireKerberosConfig" "zookeeper.requireKerberosConfig" BOOL, "false" "" WORKS, "Fail if no default Kerberos realm is configured.";
+        "kinit" "zookeeper.kinit" PATH, "/usr/bin/kinit" "" none("Oxkeeper renews tickets itself and runs no external command"), "Command that ZooKeeper runs to renew a ticket cache.";
+        "" "java.security.auth.login.config" PATH, "" "" WORKS, "Path of the JAAS file. ZooKeeper reads this only as a -D flag, but Oxkeeper also accepts \
+             it in zoo.cfg.";
+        "" "java.security.krb5.conf" PATH, "= the system's krb5.conf" "" WORKS, "Path of the Kerberos configuration file.";
     }
 }

@@ -1,33 +1,32 @@
-//! Rows: directories, ticks, kinds of nodes and sessions, watches.
-//!
-//! # Invariants
-//!
-//! * As for the whole table.
+//! Key table entries for the data directory, ticks, sessions, znode types and watches.
 
 use super::row::*;
 
-const WATCHES: Status = none("watches have one built-in store; nothing has to be cleaned lazily");
+const WATCHES: Status = none("Oxkeeper has a single watch manager, which needs no background cleanup");
 
 table! {
     Area::Basic => {
-        "dataDir" "" PATH, "" "" WORKS, "Directory of snapshots, epoch files and myid; data lie in its version-2 sub-directory. Required.";
-        "tickTime" "" from(1), "3000" "ms" WORKS, "Length of a tick, the unit of session time-outs and of the limits between servers.";
-        "minSessionTimeout" "" from(-1), "-1" "ms" WORKS, "Smallest session time-out a client gets; -1 is two ticks.";
-        "maxSessionTimeout" "" from(-1), "-1" "ms" WORKS, "Largest session time-out a client gets; -1 is twenty ticks.";
-        "localSessionsEnabled" "" BOOL, "false" "" WORKS, "In an ensemble: sessions stay at the server they were opened at; an ephemeral node needs an upgrade.";
-        "localSessionsUpgradingEnabled" "" BOOL, "false" "" WORKS, "A local session becomes global when it creates an ephemeral node.";
-        "<any other key>" "zookeeper.<key>" TEXT, "" "" WORKS, "Unknown keys are kept without effect; each is a warning, never an error.";
-        "extendedTypesEnabled" "zookeeper.extendedTypesEnabled" BOOL, "false" "" WORKS, "Allow TTL nodes; server ids then end at 254.";
-        "emulate353TTLNodes" "zookeeper.emulate353TTLNodes" BOOL, "false" "" WORKS, "Read TTL nodes in the encoding of ZooKeeper 3.5.3. Needs extendedTypesEnabled.";
-        "watchManagerName" "zookeeper.watchManagerName" class(&["org.apache.zookeeper.server.watch.WatchManager", "org.apache.zookeeper.server.watch.WatchManagerOptimized"]), "org.apache.zookeeper.server.watch.WatchManager" "" WATCHES, "Which watch store Java uses; both names mean the built-in one here, which has every kind of watch.";
-        "watcherCleanThreadsNum" "zookeeper.watcherCleanThreadsNum" ANY_INT, "2" "threads" WATCHES, "Cleaner threads of Java's optimized watch store.";
-        "watcherCleanThreshold" "zookeeper.watcherCleanThreshold" ANY_INT, "1000" "watchers" WATCHES, "Dead watchers before Java's cleaner runs.";
-        "watcherCleanIntervalInSeconds" "zookeeper.watcherCleanIntervalInSeconds" ANY_INT, "600" "s" WATCHES, "Longest pause of Java's watch cleaner.";
-        "maxInProcessingDeadWatchers" "zookeeper.maxInProcessingDeadWatchers" ANY_INT, "-1" "watchers" WATCHES, "Back-pressure of Java's watch cleaner.";
-        "bitHashCacheSize" "zookeeper.bitHashCacheSize" ANY_INT, "10" "entries" WATCHES, "Cache of Java's optimized watch store.";
+        "dataDir" "" PATH, "" "" WORKS, "Directory for myid, snapshots and epoch files. The data is stored in its version-2 \
+             subdirectory. Required.";
+        "tickTime" "" from(1), "3000" "ms" WORKS, "Length of a tick, the time unit for session timeouts and for timeouts between servers.";
+        "minSessionTimeout" "" from(-1), "-1" "ms" WORKS, "Minimum session timeout that the server grants. -1 means 2 ticks.";
+        "maxSessionTimeout" "" from(-1), "-1" "ms" WORKS, "Maximum session timeout that the server grants. -1 means 20 ticks.";
+        "localSessionsEnabled" "" BOOL, "false" "" WORKS, "In an ensemble, keep each new session local to the server that opened it. A local session \
+             must be upgraded to a global one before it can create ephemeral znodes.";
+        "localSessionsUpgradingEnabled" "" BOOL, "false" "" WORKS, "Upgrade a local session to a global one when it creates an ephemeral znode.";
+        "<any other key>" "zookeeper.<key>" TEXT, "" "" WORKS, "Unknown keys are kept but have no effect. Each one causes a warning, never an error.";
+        "extendedTypesEnabled" "zookeeper.extendedTypesEnabled" BOOL, "false" "" WORKS, "Allow TTL znodes. Server ids must then be at most 254.";
+        "emulate353TTLNodes" "zookeeper.emulate353TTLNodes" BOOL, "false" "" WORKS, "Recognize TTL znodes in the encoding of ZooKeeper 3.5.3. Requires extendedTypesEnabled.";
+        "watchManagerName" "zookeeper.watchManagerName" class(&["org.apache.zookeeper.server.watch.WatchManager", "org.apache.zookeeper.server.watch.WatchManagerOptimized"]), "org.apache.zookeeper.server.watch.WatchManager" "" WATCHES, "Selects ZooKeeper's watch manager. In Oxkeeper both names select the built-in one, which \
+             supports every type of watch.";
+        "watcherCleanThreadsNum" "zookeeper.watcherCleanThreadsNum" ANY_INT, "2" "threads" WATCHES, "Number of cleaner threads in ZooKeeper's optimized watch manager.";
+        "watcherCleanThreshold" "zookeeper.watcherCleanThreshold" ANY_INT, "1000" "watchers" WATCHES, "Number of dead watchers that triggers ZooKeeper's watch cleaner.";
+        "watcherCleanIntervalInSeconds" "zookeeper.watcherCleanIntervalInSeconds" ANY_INT, "600" "s" WATCHES, "Maximum interval between runs of ZooKeeper's watch cleaner.";
+        "maxInProcessingDeadWatchers" "zookeeper.maxInProcessingDeadWatchers" ANY_INT, "-1" "watchers" WATCHES, "Maximum number of dead watchers that ZooKeeper's watch cleaner may have in progress.";
+        "bitHashCacheSize" "zookeeper.bitHashCacheSize" ANY_INT, "10" "entries" WATCHES, "Cache size in ZooKeeper's optimized watch manager.";
         "" "readonlymode.enabled" BOOL, "false" "" WORKS, "Serve reads to read-only clients while the ensemble has no leader.";
-        "" "znode.container.checkIntervalMs" from(1), "60000" "ms" WORKS, "How often containers and TTL nodes are looked through.";
-        "" "znode.container.maxPerMinute" from(1), "10000" "deletes/min" WORKS, "How many containers and TTL nodes are deleted a minute at most.";
-        "" "znode.container.maxNeverUsedIntervalMs" long(0), "0" "ms" WORKS, "Delete containers that never had a child after this time; 0 is never.";
+        "" "znode.container.checkIntervalMs" from(1), "60000" "ms" WORKS, "Interval between checks for empty containers and expired TTL znodes.";
+        "" "znode.container.maxPerMinute" from(1), "10000" "deletes/min" WORKS, "Maximum number of containers and TTL znodes deleted per minute.";
+        "" "znode.container.maxNeverUsedIntervalMs" long(0), "0" "ms" WORKS, "Delete a container that has never had a child after this time. 0 keeps such containers forever.";
     }
 }

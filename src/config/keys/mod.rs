@@ -1,14 +1,14 @@
-//! The one table of configuration keys.
+//! The table of all configuration keys.
 //!
-//! Parser, `check`, `keys`, the manual and the samples read it. Rows live in one file
-//! an area; a row says how the key is written, what it may be, what it is when nobody
-//! writes it, and whether Oxkeeper serves it.
+//! Each entry gives a key's name and system property, the values it accepts, its default, its description,
+//! and how far Oxkeeper supports it. The loader, `oxkeeper check`, `oxkeeper keys` and the generator of
+//! `docs/configuration.md` all use this table. The entries are split by topic over the submodules.
 //!
 //! # Invariants
 //!
-//! * Every key of ZooKeeper 3.9.5 has a row with a status, by name and by property.
-//! * A default that is not described in words (those start with `= `) passes the
-//!   checks of its own row.
+//! * Every key of ZooKeeper 3.9.5 has an entry, with both its zoo.cfg name and its system property.
+//! * Every default is a valid value for its key, unless it starts with `=` and a space, which marks a
+//!   description in words.
 
 mod access;
 mod basic;
@@ -26,45 +26,47 @@ use std::sync::LazyLock;
 
 pub use vocabulary::{Area, Kind, Status};
 
-/// One row.
+/// One entry of the key table.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Key {
-    /// Key in zoo.cfg, empty if there is none. `<...>` stands for the free part of a family.
+    /// The name in zoo.cfg, or empty if there is none. In a family of keys such as `server.<id>`, `<...>`
+    /// marks the variable part.
     pub name: &'static str,
-    /// Java system property, empty if there is none; `env:X` for an environment variable.
+    /// The Java system property, or empty if there is none. `env:X` denotes the environment variable `X`.
     pub property: &'static str,
-    /// What the value may be.
+    /// The values that the key accepts.
     pub kind: Kind,
-    /// What it is when nobody writes it; `= ...` when described in words, empty for unset.
+    /// The default value, or empty if there is none. `= ...` is a description in words rather than a value.
     pub default: &'static str,
-    /// Unit of the value.
+    /// The unit of the value, or empty if it has none.
     pub unit: &'static str,
-    /// Where it belongs.
+    /// The section of the documentation that lists the key.
     pub area: Area,
-    /// How well it is served.
+    /// How far Oxkeeper supports the key.
     pub status: Status,
-    /// What it does.
+    /// The description shown to operators.
     pub doc: &'static str,
 }
 
 impl Key {
-    /// The name to show: the zoo.cfg key, else the property.
+    /// Returns the identifier of the key: its zoo.cfg name if it has one, and otherwise its system property.
     pub fn id(&self) -> &'static str {
         if self.name.is_empty() { self.property } else { self.name }
     }
 
-    /// For a family, what its keys start with.
+    /// Returns the common prefix if this entry describes a family of keys.
     pub fn family(&self) -> Option<&'static str> {
         let (prefix, _) = self.name.split_once('<')?;
         Some(match prefix {
-            // Java looks no further than these words.
+            // ZooKeeper matches these two prefixes without the dot.
             "group." => "group",
             "weight." => "weight",
             other => other,
         })
     }
 
-    /// A value of this key as it may be printed: `***` replaces a secret, and the hash in an identity.
+    /// Returns `value` in a form that is safe to print. A secret, or the password hash in an identity, is
+    /// replaced by `***`.
     pub fn shown<'a>(&self, value: &'a str) -> Cow<'a, str> {
         let holds_identity =
             self.family().is_some_and(|family| family == "limit." || family.starts_with("admin.auth."));
@@ -75,13 +77,13 @@ impl Key {
         }
     }
 
-    /// Whether this is a variable of the environment.
+    /// Returns whether this entry describes an environment variable.
     pub fn is_environment(&self) -> bool {
         self.kind == Kind::Environment
     }
 }
 
-/// Parts of the table, in the order of their areas.
+/// The parts of the table, one per submodule.
 pub const PARTS: [&[Key]; 8] = [
     basic::KEYS,
     storage::KEYS,
@@ -93,18 +95,19 @@ pub const PARTS: [&[Key]; 8] = [
     operate::KEYS,
 ];
 
-/// All rows.
+/// Iterates over all entries.
 pub fn all() -> impl Iterator<Item = &'static Key> {
     PARTS.into_iter().flatten()
 }
 
-/// Rows by what they are looked up by. A load asks for every row several times.
+/// Lookup tables for the entries. Loading a configuration looks up each key several times.
 struct Index {
     ids: HashMap<&'static str, &'static Key>,
     names: HashMap<&'static str, &'static Key>,
     properties: HashMap<&'static str, &'static Key>,
-    /// What names of a family start with, in the order of the table; so for properties.
+    /// The name prefixes of the key families, in table order.
     families: Vec<(&'static str, &'static Key)>,
+    /// The system property prefixes of the key families, in table order.
     property_families: Vec<(&'static str, &'static Key)>,
 }
 
@@ -117,10 +120,11 @@ static INDEX: LazyLock<Index> = LazyLock::new(|| {
         property_families: Vec::new(),
     };
     for key in all() {
-        // Of two rows with one name, the first counts.
+        // If two entries have the same id, the first one is used.
         index.ids.entry(key.id()).or_insert(key);
         match key.family() {
             None => drop(index.names.entry(key.name).or_insert(key)),
+            // The entry `<any other key>` exists only for the documentation and must not match every name.
             Some("") => {}
             Some(prefix) => index.families.push((prefix, key)),
         }
@@ -128,6 +132,7 @@ static INDEX: LazyLock<Index> = LazyLock::new(|| {
             continue;
         }
         index.properties.entry(key.property).or_insert(key);
+        // Likewise, skip `zookeeper.<key>`, which would match every property.
         if let Some((prefix, _)) = key.property.split_once('<')
             && prefix.len() > PREFIX.len()
         {
@@ -141,12 +146,12 @@ fn of_family(families: &[(&str, &'static Key)], name: &str) -> Option<&'static K
     families.iter().find(|(prefix, _)| name.starts_with(prefix)).map(|(_, key)| *key)
 }
 
-/// The row with this id.
+/// Returns the entry with the given id.
 pub fn by_id(id: &str) -> Option<&'static Key> {
     INDEX.ids.get(id).copied()
 }
 
-/// The row of a zoo.cfg key: an exact one, else its family's.
+/// Returns the entry for a zoo.cfg key. An exact match takes precedence over a key family.
 pub fn by_name(name: &str) -> Option<&'static Key> {
     if name.is_empty() {
         return None;
@@ -154,15 +159,16 @@ pub fn by_name(name: &str) -> Option<&'static Key> {
     INDEX.names.get(name).copied().or_else(|| of_family(&INDEX.families, name))
 }
 
-/// The row of a system property: an exact one, else its family's.
+/// Returns the entry for a system property. An exact match takes precedence over a key family.
 pub fn by_property(property: &str) -> Option<&'static Key> {
     INDEX.properties.get(property).copied().or_else(|| of_family(&INDEX.property_families, property))
 }
 
-/// What most system properties start with.
+/// The prefix of most of ZooKeeper's system properties.
 pub const PREFIX: &str = "zookeeper.";
 
-/// Names from ZooKeeper's guide that the server never reads, and the key that it does read.
+/// Names that appear in ZooKeeper's administrator guide but that ZooKeeper never reads, each paired with the
+/// key that it does read. They are used only for suggestions.
 pub const DOCUMENTED_ALIASES: [(&str, &str); 20] = [
     ("advancedFlowControlEnabled", "netty.advancedFlowControl.enabled"),
     ("outstandingHandshake.limit", "netty.server.outstandingHandshake.limit"),
@@ -186,8 +192,8 @@ pub const DOCUMENTED_ALIASES: [(&str, &str); 20] = [
     ("fsyncWarningThresholdMS", "fsync.warningthresholdms"),
 ];
 
-/// Writes a part of the table: rows of
-/// `name property kind, default unit status, doc;` under `area =>` headings.
+/// Defines one part of the table as `KEYS`. Entries have the form
+/// `name property kind, default unit status, doc;` and are grouped in `area => { ... }` blocks.
 macro_rules! table {
     ($($area:expr => { $($name:literal $property:literal $kind:expr, $default:literal $unit:literal $status:expr, $doc:literal;)* })*) => {
         pub(super) const KEYS: &[Key] = &[$($(Key {
@@ -204,7 +210,7 @@ macro_rules! table {
 }
 use table;
 
-/// What the rows of every part need.
+/// Shorthands for writing table entries.
 mod row {
     pub(super) use super::{Area, Key, Kind, Status, table};
 
@@ -226,17 +232,17 @@ mod row {
         Kind::Int { min, max, raise: None }
     }
 
-    /// An int from `min` on.
+    /// An integer from `min` to the maximum of a Java `int`.
     pub(super) const fn from(min: i64) -> Kind {
         int(min, INT_MAX)
     }
 
-    /// A long from `min` on.
+    /// An integer from `min` to the maximum of a Java `long`.
     pub(super) const fn long(min: i64) -> Kind {
         int(min, i64::MAX)
     }
 
-    /// An int that is raised to at least this.
+    /// Any Java `int`. Values below `to` are raised to `to` with a warning.
     pub(super) const fn raised(to: i64) -> Kind {
         Kind::Int { min: i32::MIN as i64, max: INT_MAX, raise: Some(to) }
     }
@@ -260,7 +266,7 @@ mod tests {
 
     use super::*;
 
-    /// Names and properties of every key of ZooKeeper 3.9.5 and its master branch.
+    /// The name and system property of every key in ZooKeeper 3.9.5 and on its master branch.
     const REFERENCE: &str = include_str!("../../../tests/data/config-keys.txt");
 
     #[test]

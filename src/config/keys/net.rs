@@ -1,35 +1,37 @@
-//! Rows: client listeners and their buffers, four-letter words.
-//!
-//! # Invariants
-//!
-//! * As for the whole table.
+//! Key table entries for the client listeners, their buffers and the four-letter commands.
 
 use super::row::*;
 
-const THREADS: Status = none("connections are tasks of one runtime, which sizes itself");
-const CACHE: Status = none("reads are encoded straight from the tree; there is no cache to size");
+const THREADS: Status = none("connections run as tasks on a shared thread pool that is sized automatically");
+const CACHE: Status = none("replies are encoded directly from the data tree, so there is no response cache");
 
 table! {
     Area::ClientNet => {
-        "clientPort" "" PORT, "" "port" WORKS, "Port of plain client connections; 0 takes any free one.";
-        "clientPortAddress" "" HOST, "" "" WORKS, "Address the client port is bound to; unset is all addresses. Needs clientPort.";
-        "clientPortListenBacklog" "" from(-1), "-1" "connections" WORKS, "Backlog of the client listener; -1 is 1024.";
-        "maxClientCnxns" "" ANY_INT, "60" "connections" WORKS, "Connections from one address; 0 or less is unlimited. Without a configuration file the default is 0.";
-        "maxCnxns" "zookeeper.maxCnxns" ANY_INT, "0" "connections" WORKS, "Connections of one listener in all; 0 or less is unlimited.";
-        "clientTcpKeepAlive" "zookeeper.clientTcpKeepAlive" BOOL, "false" "" WORKS, "TCP keep-alive on client connections.";
-        "serverCnxnFactory" "zookeeper.serverCnxnFactory" class(&["org.apache.zookeeper.server.NIOServerCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory"]), "org.apache.zookeeper.server.NIOServerCnxnFactory" "" none("one connection layer serves plain and TLS"), "Which connection layer Java uses; both names mean the built-in one.";
-        "nio.sessionlessCnxnTimeout" "zookeeper.nio.sessionlessCnxnTimeout" from(1), "10000" "ms" WORKS, "A connection without a session is closed after a silence of once to twice this time.";
-        "nio.numSelectorThreads" "zookeeper.nio.numSelectorThreads" from(1), "= a number by cores" "threads" THREADS, "Selector threads of Java's connection layer.";
-        "nio.numWorkerThreads" "zookeeper.nio.numWorkerThreads" from(0), "= twice the cores" "threads" THREADS, "Worker threads of Java's connection layer.";
-        "nio.directBufferBytes" "zookeeper.nio.directBufferBytes" from(0), "65536" "bytes" THREADS, "Write buffer of a Java worker thread.";
-        "nio.shutdownTimeout" "zookeeper.nio.shutdownTimeout" long(0), "5000" "ms" THREADS, "How long Java waits for its worker threads at the end.";
-        "netty.advancedFlowControl.enabled" "zookeeper.netty.advancedFlowControl.enabled" BOOL, "false" "" none("a connection is read only when its requests can be taken, always"), "Manual flow control of Java's Netty layer.";
-        "intBufferStartingSizeBytes" "zookeeper.intBufferStartingSizeBytes" from(32), "1024" "bytes" none("replies are built in buffers that are reused"), "First size of a reply buffer.";
-        "maxResponseCacheSize" "zookeeper.maxResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Entries of Java's cache of getData replies.";
-        "maxGetChildrenResponseCacheSize" "zookeeper.maxGetChildrenResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Entries of Java's cache of getChildren replies.";
-        "4lw.commands.whitelist" "zookeeper.4lw.commands.whitelist" LIST, "" "" WORKS, "Four-letter words that answer: names or *; srvr always does, isro too in read-only mode.";
-        "jute.maxbuffer.extrasize" "zookeeper.jute.maxbuffer.extrasize" raised(1024), "= jute.maxbuffer" "bytes" WORKS, "How much longer than jute.maxbuffer a transaction may be. Longer writes are refused, because ZooKeeper could not read them.";
+        "clientPort" "" PORT, "" "port" WORKS, "Port for plaintext client connections. 0 selects any free port.";
+        "clientPortAddress" "" HOST, "" "" WORKS, "Address that the client port binds to. If unset, it binds to all addresses. Requires \
+             clientPort.";
+        "clientPortListenBacklog" "" from(-1), "-1" "connections" WORKS, "Listen backlog of the client port. -1 means 1024.";
+        "maxClientCnxns" "" ANY_INT, "60" "connections" WORKS, "Maximum number of connections from one IP address. 0 or less means unlimited. If the \
+             server is started without a configuration file, the default is 0.";
+        "maxCnxns" "zookeeper.maxCnxns" ANY_INT, "0" "connections" WORKS, "Maximum total number of connections per listener. 0 or less means unlimited.";
+        "clientTcpKeepAlive" "zookeeper.clientTcpKeepAlive" BOOL, "false" "" WORKS, "Enable TCP keepalive on client connections.";
+        "serverCnxnFactory" "zookeeper.serverCnxnFactory" class(&["org.apache.zookeeper.server.NIOServerCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory"]), "org.apache.zookeeper.server.NIOServerCnxnFactory" "" none("a single network layer handles both plaintext and TLS connections"), "Selects ZooKeeper's network layer. In Oxkeeper both names select the built-in one.";
+        "nio.sessionlessCnxnTimeout" "zookeeper.nio.sessionlessCnxnTimeout" from(1), "10000" "ms" WORKS, "A connection without a session is closed once it has been idle for between one and two \
+             times this value.";
+        "nio.numSelectorThreads" "zookeeper.nio.numSelectorThreads" from(1), "= depends on the number of cores" "threads" THREADS, "Number of selector threads in ZooKeeper's NIO layer.";
+        "nio.numWorkerThreads" "zookeeper.nio.numWorkerThreads" from(0), "= twice the number of cores" "threads" THREADS, "Number of worker threads in ZooKeeper's NIO layer.";
+        "nio.directBufferBytes" "zookeeper.nio.directBufferBytes" from(0), "65536" "bytes" THREADS, "Size of the write buffer of each NIO worker thread in ZooKeeper.";
+        "nio.shutdownTimeout" "zookeeper.nio.shutdownTimeout" long(0), "5000" "ms" THREADS, "How long ZooKeeper waits for its NIO worker threads at shutdown.";
+        "netty.advancedFlowControl.enabled" "zookeeper.netty.advancedFlowControl.enabled" BOOL, "false" "" none("flow control is always on, so a connection is read only when its requests can be accepted"), "Enable manual flow control in ZooKeeper's Netty layer.";
+        "intBufferStartingSizeBytes" "zookeeper.intBufferStartingSizeBytes" from(32), "1024" "bytes" none("replies are built in reusable buffers"), "Initial size of a reply buffer.";
+        "maxResponseCacheSize" "zookeeper.maxResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Size of ZooKeeper's cache of getData replies.";
+        "maxGetChildrenResponseCacheSize" "zookeeper.maxGetChildrenResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Size of ZooKeeper's cache of getChildren replies.";
+        "4lw.commands.whitelist" "zookeeper.4lw.commands.whitelist" LIST, "" "" WORKS, "Four-letter commands to enable, or * for all of them. srvr is always enabled, and so is \
+             isro if readonlymode.enabled is true.";
+        "jute.maxbuffer.extrasize" "zookeeper.jute.maxbuffer.extrasize" raised(1024), "= jute.maxbuffer" "bytes" WORKS, "Amount by which a transaction may exceed jute.maxbuffer. Larger writes are rejected, \
+             because ZooKeeper could not read them.";
         "" "java.net.preferIPv4Stack" BOOL, "false" "" WORKS, "Listen on IPv4 addresses only, except where a host has no local IPv4 address. Connections to other members try IPv4 first in either case.";
-        "" "jute.maxbuffer" from(1), "1048575" "bytes" WORKS, "Largest client frame. Java reads it only as -D flag; here zoo.cfg has it too.";
+        "" "jute.maxbuffer" from(1), "1048575" "bytes" WORKS, "Maximum size of a client request. ZooKeeper reads this only as a -D flag, but Oxkeeper \
+             also accepts it in zoo.cfg.";
     }
 }

@@ -1,28 +1,31 @@
-//! Rows: TLS of clients and between servers.
+//! Key table entries for TLS, both for client connections (`ssl.*`) and between servers (`ssl.quorum.*`).
 //!
-//! # Invariants
-//!
-//! * Both sides have the same keys; only defaults differ.
+//! The two prefixes have the same keys, so one macro generates both sets.
 
 use super::row::*;
 
 const STORES: Kind = word(&["JKS", "PEM", "PKCS12", "BCFKS", ""]);
 const CLIENT_AUTH: Kind = word(&["NONE", "WANT", "NEED", ""]);
 const CONTEXT: Status = Status::Refused(
-    "a Java class cannot be loaded; name the stores with ssl.keyStore.* and ssl.trustStore.*",
+    "Oxkeeper cannot load Java classes; configure the stores with ssl.keyStore.* and ssl.trustStore.* \
+     instead",
 );
 const OCSP: Status = Status::Refused(
-    "the status of certificates is not asked over the network; name revocation lists with crlPath",
+    "Oxkeeper does not check certificate status over the network; configure revocation lists with \
+     crlPath instead",
 );
 const NO_RESOLVER: Status = Status::NoMeaning(
-    "no decision about a peer asks a resolver; list the names that are allowed with allowedNames",
+    "Oxkeeper never uses DNS to verify a peer; list the permitted names in allowedNames instead",
 );
 const NO_DETECTION: Status = Status::NoMeaning(
-    "a silent client ends by nio.sessionlessCnxnTimeout on every port, as on ZooKeeper's client ports",
+    "on every client port, a silent client is disconnected after nio.sessionlessCnxnTimeout, as in ZooKeeper",
 );
 const PROTOCOLS: Kind = word(&["TLS", "TLSv1.1", "TLSv1.2", "TLSv1.3"]);
 
-/// The keys both sides share, one after the other.
+/// Expands to an array of the TLS entries for the key prefix `$p`.
+///
+/// `$detect` is the status of `handshakeDetectionTimeoutMillis`. `$client_names` and `$reverse` are the
+/// defaults of `clientHostnameVerification` and `allowReverseDnsLookup`.
 macro_rules! side {
     ($area:expr, $p:literal, $status:expr, $detect:expr, $client_names:literal, $reverse:literal) => {
         [
@@ -34,17 +37,18 @@ macro_rules! side {
                 "= TLSv1.3 and TLSv1.2",
                 "",
                 $status,
-                "Without enabledProtocols: the one version that is accepted. TLS is both; TLSv1.1 is refused."
+                "The TLS version to accept if enabledProtocols is not set. `TLS` accepts both 1.3 and \
+                 1.2. TLSv1.1 is refused."
             ),
             row!(
                 $area,
                 $p,
                 "enabledProtocols",
                 LIST,
-                "= protocol, else TLSv1.3 and TLSv1.2",
+                "= the value of protocol, otherwise TLSv1.3 and TLSv1.2",
                 "",
                 $status,
-                "Protocol versions that are accepted: TLSv1.3, TLSv1.2."
+                "TLS versions to accept: TLSv1.3, TLSv1.2 or both."
             ),
             row!(
                 $area,
@@ -54,7 +58,7 @@ macro_rules! side {
                 "= built-in list",
                 "",
                 $status,
-                "Cipher suites that are accepted, by their Java names, in the order of preference."
+                "Cipher suites to accept, by their Java names and in order of preference."
             ),
             row!(
                 $area,
@@ -64,7 +68,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "File with the own key and certificates."
+                "File that holds this server's private key and certificate chain."
             ),
             row!($area, $p, "keyStore.password", SECRET, "", "", $status, "Password of the key store."),
             row!(
@@ -75,7 +79,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "File with the password of the key store; wins over keyStore.password."
+                "File that holds the password of the key store. Takes precedence over keyStore.password."
             ),
             row!(
                 $area,
@@ -85,7 +89,8 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "Format of the key store; unset: by extension. BCFKS is refused."
+                "Format of the key store. If unset, the file extension determines it. BCFKS is not \
+                 supported."
             ),
             row!(
                 $area,
@@ -95,7 +100,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "File with the trusted certificates."
+                "File that holds the trusted certificates."
             ),
             row!($area, $p, "trustStore.password", SECRET, "", "", $status, "Password of the trust store."),
             row!(
@@ -106,7 +111,7 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "File with the password of the trust store; wins over trustStore.password."
+                "File that holds the password of the trust store. Takes precedence over trustStore.password."
             ),
             row!(
                 $area,
@@ -116,7 +121,8 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "Format of the trust store; unset: by extension. BCFKS is refused."
+                "Format of the trust store. If unset, the file extension determines it. BCFKS is not \
+                 supported."
             ),
             row!(
                 $area,
@@ -126,7 +132,7 @@ macro_rules! side {
                 "",
                 "",
                 CONTEXT,
-                "Java class that makes the TLS context."
+                "Java class that supplies the TLS context."
             ),
             row!(
                 $area,
@@ -136,7 +142,7 @@ macro_rules! side {
                 "true",
                 "",
                 $status,
-                "Check the name in the peer's certificate."
+                "Verify the host name in the peer's certificate."
             ),
             row!(
                 $area,
@@ -146,7 +152,8 @@ macro_rules! side {
                 $client_names,
                 "",
                 $status,
-                "Check the name in the certificate of a connecting peer, too. Needs hostnameVerification."
+                "Also verify the host name in the certificate of a peer that connects to this server. \
+                 Requires hostnameVerification."
             ),
             row!(
                 $area,
@@ -156,7 +163,10 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "DNS names and addresses that certificates of connecting peers may be for, beside a client's own address or the hosts of server lines, where clientHostnameVerification is on; between servers, certificates of both sides."
+                "Additional DNS names and IP addresses to accept in the certificate of a connecting \
+                 peer when clientHostnameVerification is enabled. A client's own address, or between \
+                 servers a host from the server lines, is always accepted. Between servers, the list \
+                 applies to the certificates of both ends."
             ),
             row!(
                 $area,
@@ -166,7 +176,7 @@ macro_rules! side {
                 $reverse,
                 "",
                 NO_RESOLVER,
-                "A name found by reverse look-up may match the certificate."
+                "Accept a certificate that matches a name found by reverse DNS lookup."
             ),
             row!(
                 $area,
@@ -176,7 +186,7 @@ macro_rules! side {
                 "false",
                 "",
                 $status,
-                "Check certificates against the revocation lists of crlPath."
+                "Check certificates against the revocation lists in crlPath."
             ),
             row!(
                 $area,
@@ -186,9 +196,10 @@ macro_rules! side {
                 "",
                 "",
                 $status,
-                "Files with revocation lists (PEM or DER), separated by commas; naming one switches the check on."
+                "Files that hold certificate revocation lists, in PEM or DER format. Setting this key \
+                 enables the revocation check."
             ),
-            row!($area, $p, "ocsp", BOOL, "false", "", OCSP, "Check certificates by OCSP."),
+            row!($area, $p, "ocsp", BOOL, "false", "", OCSP, "Check the revocation status of certificates with OCSP."),
             row!(
                 $area,
                 $p,
@@ -197,7 +208,8 @@ macro_rules! side {
                 "NEED",
                 "",
                 $status,
-                "Whether a connecting peer has to show a certificate."
+                "Whether a connecting peer must present a certificate (NEED), is asked for an optional \
+                 one (WANT), or is not asked (NONE)."
             ),
             row!(
                 $area,
@@ -207,7 +219,8 @@ macro_rules! side {
                 "5000",
                 "ms",
                 $detect,
-                "How long the first bytes of a port with both TLS and plain text are waited for."
+                "On a port that accepts both TLS and plaintext, how long to wait for the first bytes \
+                 that identify the protocol."
             ),
         ]
     };
@@ -231,31 +244,37 @@ macro_rules! row {
 const OF_CLIENTS: [Key; 21] = side!(Area::TlsClient, "ssl.", WORKS, NO_DETECTION, "false", "false");
 const OF_SERVERS: [Key; 21] = side!(Area::TlsQuorum, "ssl.quorum.", WORKS, WORKS, "true", "true");
 
+/// The TLS keys that exist only once, rather than under both prefixes.
 mod single {
     use super::super::row::*;
 
     table! {
         Area::TlsClient => {
-            "secureClientPort" "" PORT, "" "port" WORKS, "Port of TLS client connections.";
-            "secureClientPortAddress" "" HOST, "" "" WORKS, "Address the secure client port is bound to; unset is all addresses. Needs secureClientPort.";
-            "client.portUnification" "zookeeper.client.portUnification" BOOL, "false" "" WORKS, "The client port takes TLS and plain connections.";
-            "client.certReload" "zookeeper.client.certReload" BOOL, "true" "" WORKS, "Read key store, trust store and revocation lists again when they change.";
-            "netty.server.outstandingHandshake.limit" "zookeeper.netty.server.outstandingHandshake.limit" ANY_INT, "-1" "handshakes" WORKS, "TLS handshakes under way beyond which new connections are closed; -1 is the built-in bound.";
-            "netty.server.earlyDropSecureConnectionHandshakes" "zookeeper.netty.server.earlyDropSecureConnectionHandshakes" BOOL, "false" "" WORKS, "Drop TLS connections while the server does not serve.";
-            "ssl.authProvider" "zookeeper.ssl.authProvider" TEXT, "x509" "" WORKS, "Scheme that names clients with certificates; only x509 is accepted.";
-            "ssl.sslProvider" "zookeeper.ssl.sslProvider" word(&["JDK", "OPENSSL", "OPENSSL_REFCNT"]), "JDK" "" none("there is one TLS engine, built in"), "TLS engine of Java's Netty layer.";
-            "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "DIGEST-MD5 is refused with true written out, and always in a FIPS build.";
+            "secureClientPort" "" PORT, "" "port" WORKS, "Port for TLS client connections.";
+            "secureClientPortAddress" "" HOST, "" "" WORKS, "Address that the secure client port binds to. If unset, it binds to all addresses. \
+                 Requires secureClientPort.";
+            "client.portUnification" "zookeeper.client.portUnification" BOOL, "false" "" WORKS, "Accept both TLS and plaintext connections on the client port.";
+            "client.certReload" "zookeeper.client.certReload" BOOL, "true" "" WORKS, "Reload the key store, trust store and revocation lists when their files change.";
+            "netty.server.outstandingHandshake.limit" "zookeeper.netty.server.outstandingHandshake.limit" ANY_INT, "-1" "handshakes" WORKS, "Maximum number of TLS handshakes in progress. Further connections are closed. -1 \
+                 selects the built-in limit.";
+            "netty.server.earlyDropSecureConnectionHandshakes" "zookeeper.netty.server.earlyDropSecureConnectionHandshakes" BOOL, "false" "" WORKS, "Drop new TLS connections while the server is not serving requests.";
+            "ssl.authProvider" "zookeeper.ssl.authProvider" TEXT, "x509" "" WORKS, "Authentication scheme for identities from client certificates. Only x509 is supported.";
+            "ssl.sslProvider" "zookeeper.ssl.sslProvider" word(&["JDK", "OPENSSL", "OPENSSL_REFCNT"]), "JDK" "" none("Oxkeeper has a single, built-in TLS implementation"), "Selects the TLS implementation of ZooKeeper's Netty layer.";
+            "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "Setting this to true explicitly disables DIGEST-MD5, whereas the default does not. A \
+                 FIPS build always disables DIGEST-MD5.";
         }
         Area::TlsQuorum => {
-            "sslQuorum" "" BOOL, "false" "" WORKS, "TLS between servers.";
-            "portUnification" "" BOOL, "false" "" WORKS, "Ports between servers take TLS and plain connections.";
-            "sslQuorumReloadCertFiles" "" BOOL, "true" "" WORKS, "Read key store, trust store and revocation lists between servers again when they change.";
+            "sslQuorum" "" BOOL, "false" "" WORKS, "Use TLS between servers.";
+            "portUnification" "" BOOL, "false" "" WORKS, "Accept both TLS and plaintext connections on the quorum and election ports.";
+            "sslQuorumReloadCertFiles" "" BOOL, "true" "" WORKS, "Reload the key store, trust store and revocation lists used between servers when their \
+                 files change.";
         }
     }
 }
 
 const COUNT: usize = OF_CLIENTS.len() + OF_SERVERS.len() + single::KEYS.len();
 
+/// Concatenates the three arrays at compile time.
 const fn join() -> [Key; COUNT] {
     let mut all = [single::KEYS[0]; COUNT];
     let (mut i, single) = (0, single::KEYS.len());

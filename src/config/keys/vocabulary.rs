@@ -1,79 +1,75 @@
-//! The words rows of the key table are written in.
-//!
-//! # Invariants
-//!
-//! * Plain data: what a word means is decided where it is read.
+//! The enums that describe an entry of the key table: the kind of value, the level of support and the
+//! documentation area.
 
-/// What a value may be.
+/// The kind of value that a key accepts.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
-    /// `true` or `false` in any case.
+    /// `true` or `false`, ignoring case.
     Bool,
-    /// An integer; smaller values than `raise` are raised to it with a warning, as
-    /// ZooKeeper does.
+    /// An integer within a range.
     Int {
-        /// Smallest value.
+        /// The smallest accepted value.
         min: i64,
-        /// Largest value.
+        /// The largest accepted value.
         max: i64,
-        /// Silently effective minimum.
+        /// The effective minimum. As in ZooKeeper, a smaller value is raised to it with a warning.
         raise: Option<i64>,
     },
-    /// A number with a fraction within these bounds.
+    /// A floating-point number within these inclusive bounds.
     Float(f64, f64),
-    /// One of these words; `exact` when case matters.
+    /// One word from a fixed set.
     Word {
-        /// The words.
+        /// The accepted words.
         of: &'static [&'static str],
         /// Whether case matters.
         exact: bool,
     },
-    /// A Java class name standing for something built in.
+    /// A Java class name that selects a built-in implementation.
     Class {
-        /// Names that are understood.
+        /// The recognized class names.
         known: &'static [&'static str],
-        /// Whether any other name is an error (else a warning).
+        /// Whether any other name is an error rather than a warning.
         strict: bool,
     },
     /// The name of a `MessageDigest` algorithm of the JDK.
     Digest,
     /// A number of hours, or a number with a time unit.
     Interval,
-    /// Any text.
+    /// Free-form text.
     Text,
-    /// A path of the file system.
+    /// A file system path.
     Path,
     /// A host name or address.
     Host,
-    /// Texts separated by commas.
+    /// A comma-separated list.
     List,
-    /// A text that is never printed.
+    /// A value that must never be printed.
     Secret,
-    /// A `server.N` address list.
+    /// The value of a `server.N` line.
     Member,
     /// An environment variable.
     Environment,
 }
 
-/// How well Oxkeeper serves a key.
+/// How far Oxkeeper supports a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
-    /// Does here what it does in ZooKeeper.
+    /// The key takes effect, in the same way as in ZooKeeper if it exists there.
     Works,
-    /// There is nothing here it could act on, for this reason.
+    /// The key does not apply to Oxkeeper, for the given reason.
     NoMeaning(&'static str),
-    /// Stops the start when it is set to anything but its default, for this reason.
+    /// Any value other than the default prevents the server from starting, for the given reason.
     Refused(&'static str),
-    /// Read and checked, but without effect; this happens instead.
+    /// The value is validated but has no effect. The text says what Oxkeeper does instead.
     NotImplemented(&'static str),
 }
 
-/// What part of the server a key belongs to.
+/// The section of the documentation that lists a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Area {
-    /// Directories, ticks, kinds of nodes and sessions.
+    /// The data directory, ticks, sessions and znode types.
     Basic,
-    /// Log, snapshots, purge.
+    /// The transaction log, snapshots and purging.
     Storage,
     /// Client listeners and buffers.
     ClientNet,
@@ -83,7 +79,7 @@ pub enum Area {
     Acl,
     SaslClient,
     TlsClient,
-    /// Members and election.
+    /// Ensemble membership and elections.
     Quorum,
     Observers,
     /// Dynamic reconfiguration.
@@ -98,14 +94,14 @@ pub enum Area {
     Metrics,
     /// Audit log.
     Audit,
-    /// Diagnosis and tests.
+    /// Diagnostics and testing.
     Debug,
-    /// Java's virtual machine and start scripts.
+    /// The JVM and the start scripts.
     Jvm,
 }
 
 impl Area {
-    /// Heading of the area.
+    /// Returns the heading of the section.
     pub fn title(self) -> &'static str {
         match self {
             Area::Basic => "Basic",
@@ -113,8 +109,8 @@ impl Area {
             Area::ClientNet => "Client connections",
             Area::Throttling => "Throttling",
             Area::Acl => "ACLs and authentication",
-            Area::SaslClient => "SASL and Kerberos of clients",
-            Area::TlsClient => "TLS of clients",
+            Area::SaslClient => "SASL and Kerberos for clients",
+            Area::TlsClient => "TLS for clients",
             Area::Quorum => "Ensemble",
             Area::Observers => "Observers",
             Area::Reconfig => "Reconfiguration",
@@ -123,7 +119,7 @@ impl Area {
             Area::Admin => "Admin server",
             Area::Metrics => "Metrics",
             Area::Audit => "Audit, secrets, rescue",
-            Area::Debug => "Diagnosis",
+            Area::Debug => "Diagnostics",
             Area::Jvm => "Java and start scripts",
         }
     }

@@ -1,12 +1,13 @@
-//! Tests of the loader on files of others: random ones that Java judged, and our samples.
+//! Tests the loader with whole files: random configurations with ZooKeeper's recorded results, and the sample
+//! files that Oxkeeper ships.
 
 use super::tests::{load_files, memory};
 use super::*;
 
-/// Random zoo.cfg files and what ZooKeeper 3.9.5 makes of them.
+/// Random zoo.cfg files, each with the result of loading it in ZooKeeper 3.9.5.
 const JAVA: &str = include_str!("../../../tests/data/zoo-cfg-java.txt");
 
-/// Settings in the words of [`JAVA`].
+/// Summarizes the settings in the format used by [`JAVA`].
 fn summary(s: &Settings) -> String {
     let (quorum, session) = (&s.quorum, &s.session);
     let voters = quorum.ensemble.voters();
@@ -38,7 +39,7 @@ fn files_are_taken_and_refused_as_zookeeper_does() {
     assert!(cases >= 150);
 }
 
-/// The samples, where an installation would have them.
+/// Expands to the installed path and the contents of a sample file.
 macro_rules! sample {
     ($name:literal) => {
         (concat!("/etc/zookeeper/conf/", $name), include_str!(concat!("../../../conf/", $name)))

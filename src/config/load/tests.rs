@@ -1,4 +1,4 @@
-//! Tests of the loader: precedence, findings, rules.
+//! Tests for the loader: precedence of sources, findings and validation rules.
 
 use proptest::prelude::*;
 
@@ -6,7 +6,7 @@ use super::super::finding::Severity;
 use super::super::settings::Compression;
 use super::*;
 
-/// Files in memory.
+/// An in-memory file system. Reading a file whose content is `unreadable` fails.
 #[derive(Default)]
 pub(super) struct Memory(BTreeMap<PathBuf, Vec<u8>>);
 
@@ -339,7 +339,7 @@ fn several_voters_are_read_in_full() {
     assert!(s.quorum.is_distributed());
     let what = "/d/myid: not the number of a server (write a number such as 1)";
     assert_eq!(texts(&run("one"), Severity::Error), [what]);
-    // As Windows saves it, with a mark and in two bytes a letter.
+    // Files saved on Windows: UTF-8 with a byte order mark is accepted, and UTF-16 is rejected.
     assert_eq!(run("\u{feff}1\r\n").settings.unwrap().quorum.my_id, Some(1));
     let told = texts(&run("1\0\r\0\n\0"), Severity::Error);
     assert_eq!(told, ["/d/myid: saved as UTF-16 (save it as UTF-8)"]);
@@ -437,7 +437,7 @@ fn the_jaas_file_is_read_and_checked() {
     assert_eq!(
         warned(&format!("Server {{ {module} principal=\"zk\"; }};")),
         "",
-        "a name without host is one, too"
+        "a principal without a host part is valid too"
     );
     let what = "/c/jaas.conf:1: expected a login module or } (correct the JAAS file)";
     assert_eq!(texts(&run("Server {"), Severity::Error), [what]);

@@ -1,4 +1,4 @@
-//! Tests of the parent module.
+//! Tests for parsing and formatting server, group and weight lines.
 
 use proptest::prelude::*;
 

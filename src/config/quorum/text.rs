@@ -1,11 +1,11 @@
-//! A quorum configuration as one text: what stands in the configuration node, in NEWLEADER and
-//! in every notification (`QuorumVerifier.toString`).
+//! The text form of a quorum configuration, as produced by ZooKeeper's `QuorumVerifier.toString`. It is
+//! stored in the configuration znode, and sent in NEWLEADER packets and in every election notification.
 //!
 //! # Invariants
 //!
-//! * What [`Ensemble`]'s `Display` writes, [`Ensemble::parse`] reads as the same members, groups,
+//! * [`Ensemble::parse`] reads the `Display` output of an [`Ensemble`] back with the same members, groups,
 //!   weights and version.
-//! * The last line is the version; there is no line feed behind it.
+//! * The last line holds the version and has no trailing newline.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,42 +15,42 @@ use super::super::properties::parse_properties;
 use super::{Ensemble, Fault, MemberKind, kind_of};
 
 impl Ensemble {
-    /// Do quorums count by groups and weights?
+    /// Returns whether quorums are determined by groups and weights rather than by a simple majority.
     pub fn is_hierarchical(&self) -> bool {
         !self.groups.is_empty() || !self.weights.is_empty()
     }
 
-    /// Members with a vote, in order.
+    /// Returns the ids of the voting members in ascending order.
     pub fn participants(&self) -> impl Iterator<Item = u64> + '_ {
         self.members.iter().filter(|(_, m)| m.role == MemberKind::Participant).map(|(&id, _)| id)
     }
 
-    /// Members without a vote, in order.
+    /// Returns the ids of the observers in ascending order.
     pub fn observers(&self) -> impl Iterator<Item = u64> + '_ {
         self.members.iter().filter(|(_, m)| m.role == MemberKind::Observer).map(|(&id, _)| id)
     }
 
-    /// Reads the text of a configuration node, of NEWLEADER, of a notification or of a dynamic
-    /// configuration file. `multi_address` allows several addresses a member.
+    /// Parses a configuration from the configuration znode, a NEWLEADER packet, an election notification or a
+    /// dynamic configuration file. If `multi_address` is set, a member may have several addresses.
     ///
     /// # Errors
     ///
-    /// A [`Fault`] where ZooKeeper's `parseDynamicConfig` throws: a text that is no properties
-    /// file, a key that has no place here, a bad line, a voter outside of all groups. Also a
-    /// version above Java's largest number, and a text without any voter: no ensemble has one.
+    /// Fails where ZooKeeper's `parseDynamicConfig` throws: if the text is not in the properties format, has
+    /// an unrelated key or an invalid line, or has a voter that is not in any group. Also fails if the
+    /// version does not fit in a Java `long`, or if there are no voters.
     pub fn parse(text: &str, multi_address: bool) -> Result<Ensemble, Fault> {
-        let broken = |_| Fault::new("not a properties text", "write one server.N=... a line");
+        let broken = |_| Fault::new("the configuration is not in the Java properties format", "put each server.N=... entry on its own line");
         let entries = parse_properties(text.as_bytes()).map_err(broken)?;
         let mut ensemble = Ensemble::default();
         for entry in &entries {
             if kind_of(&entry.key).is_none() {
                 let what = format!("unrecognised parameter: {}", super::clip(&entry.key));
-                return Err(Fault::new(what, "keep only server, group, weight and version"));
+                return Err(Fault::new(what, "keep only server, group, weight and version lines"));
             }
             ensemble.add(&entry.key, &entry.value, multi_address)?;
         }
         if i64::try_from(ensemble.version).is_err() {
-            return Err(Fault::number("a version that is no zxid", "write it as 100000000"));
+            return Err(Fault::number("the version is not a valid zxid", "use a value such as 100000000"));
         }
         let mut findings = Findings::default();
         ensemble.check_groups(&Place::default(), &mut findings);
@@ -58,13 +58,13 @@ impl Ensemble {
             return Err(Fault::new(error.message.clone(), error.cure.clone()));
         }
         if ensemble.voters() == 0 {
-            return Err(Fault::number("no participant", "name at least one voting server"));
+            return Err(Fault::number("the configuration has no participant", "add at least one voting server"));
         }
         Ok(ensemble)
     }
 }
 
-/// As `QuorumMaj` and `QuorumHierarchical` write themselves.
+/// Formats the configuration exactly as `QuorumMaj` and `QuorumHierarchical` do.
 impl fmt::Display for Ensemble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for id in java_order(self.members.keys().copied()) {
@@ -86,14 +86,16 @@ impl fmt::Display for Ensemble {
     }
 }
 
-/// The order in which a `HashMap` of Java hands out its keys: by bucket, which for small numbers
-/// is their own order.
+/// Returns the distinct ids in the iteration order of a Java `HashMap`, so that the text matches ZooKeeper's.
+/// A `HashMap` iterates by bucket, which for small ids is ascending order.
 fn java_order(ids: impl Iterator<Item = u64>) -> Vec<u64> {
     let mut ids: Vec<u64> = ids.collect::<BTreeSet<u64>>().into_iter().collect();
+    // A `HashMap` starts with 16 buckets and doubles whenever it is more than three quarters full.
     let mut buckets = 16;
     while ids.len() > buckets / 4 * 3 {
         buckets *= 2;
     }
+    // This is `Long.hashCode`, followed by the bit spreading that `HashMap` applies to every hash.
     let bucket = |id: u64| {
         let hash = (id ^ (id >> 32)) & 0xffff_ffff;
         (hash ^ (hash >> 16)) & (buckets as u64 - 1)

@@ -1,8 +1,4 @@
-//! Settings of ACLs, authentication providers, SASL and Kerberos.
-//!
-//! # Invariants
-//!
-//! * Digests and passwords are [`Secret`]s.
+//! Settings for ACLs, authentication providers, SASL and Kerberos.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,14 +8,14 @@ use super::super::jaas;
 use super::super::parsed_values::ParsedValues;
 use super::super::secret::Secret;
 
-/// ACL switches, authentication providers, SASL and Kerberos.
+/// Settings for ACL checks and client authentication.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Auth {
-    /// `skipACL`: no ACL is ever checked.
+    /// `skipACL`: disables all ACL checks.
     pub skip_acl: bool,
-    /// `enableEagerACLCheck`: the entry server checks before it forwards.
+    /// `enableEagerACLCheck`: the client's server checks ACLs before forwarding a write. Not implemented.
     pub enable_eager_acl_check: bool,
-    /// `DigestAuthenticationProvider.enabled`: the digest scheme exists.
+    /// `DigestAuthenticationProvider.enabled`: whether the digest scheme is available.
     pub digest_enabled: bool,
     /// `DigestAuthenticationProvider.superDigest`: `user:base64`.
     pub super_digest: Option<Secret>,
@@ -37,9 +33,9 @@ pub struct Auth {
     pub let_any_sasl_user_do_x: Option<String>,
     /// `ensembleAuthName`.
     pub ensemble_auth_names: Vec<String>,
-    /// `authProvider.*`: suffix to class.
+    /// `authProvider.*`: the provider class for each key suffix.
     pub auth_providers: BTreeMap<String, String>,
-    /// `ssl.authProvider`: scheme that names TLS clients.
+    /// `ssl.authProvider`: the scheme used for identities from client certificates.
     pub ssl_auth_provider: String,
     /// `acl.compare.shortName` (FusionInsight MRS).
     pub compare_short_name: bool,
@@ -63,11 +59,11 @@ pub struct Auth {
     pub kerberos_remove_realm_from_principal: bool,
     /// `kerberos.minReLoginTimeMs`.
     pub kerberos_min_re_login_time_ms: u64,
-    /// `security.auth_to_local`: rules from principal to short name.
+    /// `security.auth_to_local`: rules that map a principal to a short name.
     pub auth_to_local: String,
-    /// `kerberos.keytab`: keys of the server's own login, where there is no JAAS file.
+    /// `kerberos.keytab`: the server's keytab, as an alternative to a JAAS file.
     pub kerberos_keytab: Option<PathBuf>,
-    /// `kerberos.principal`: the server's own principal, or its first component alone.
+    /// `kerberos.principal`: the server's principal, or only its service name.
     pub kerberos_principal: Option<String>,
     /// `sessionsWithoutLogin.maxPerSource`.
     pub without_login_per_source: u32,
@@ -77,9 +73,11 @@ pub struct Auth {
     pub without_login_timeout_ms: u32,
     /// `sessionsWithoutLogin.maxBytes`.
     pub without_login_bytes: u32,
-    /// `kerberos.allowedRealms`: realms whose names are taken; empty: the default realm and those that rules name.
+    /// `kerberos.allowedRealms`: the realms whose principals may authenticate. If empty, all trusted realms
+    /// may, but only principals of the default realm and of realms named in a rule are mapped to short names.
     pub kerberos_allowed_realms: Vec<String>,
-    /// `fips-mode`, where it was written out: Java's default of true forbids nothing.
+    /// `fips-mode`, or `None` if it is not set explicitly. Only an explicit `true` disables DIGEST-MD5,
+    /// although the key defaults to `true`.
     pub fips_mode_written: Option<bool>,
     /// `requireKerberosConfig`.
     pub require_kerberos_config: bool,
@@ -130,7 +128,8 @@ impl Auth {
     }
 }
 
-/// The JAAS file: a path or `file:` URL; Java's `==` form leaves a `=` in front.
+/// Parses the location of the JAAS file, which is a path or a `file:` URL. Java also allows
+/// `-Dproperty==path`, which leaves an extra `=` at the start of the value.
 fn login_config(text: &str) -> PathBuf {
     jaas::path(text.trim_start_matches('='))
 }

@@ -1,15 +1,16 @@
-//! What the server was told to be: one typed value, resolved and checked.
+//! The server's configuration as typed, validated values.
 //!
-//! Fields carry the names of their keys in snake case and are grouped by who reads
-//! them. Units are those of the key unless the field's document says otherwise.
+//! Fields are grouped by the component that reads them, and are mostly named after their keys in snake case.
+//! A field has the same unit as its key unless its documentation says otherwise. Start that documentation
+//! with the key in backticks, because `usage_tests` relies on this to map fields to keys.
 //!
 //! # Invariants
 //!
-//! * A `Settings` that came out of the loader has passed every check: minimum and
-//!   maximum session time-outs are resolved and ordered, ports are ports.
-//! * [`Settings::default`] is what an empty zoo.cfg means, but for the data
-//!   directory, which has no default and is empty.
-//! * Passwords and digests are [`Secret`]s.
+//! * A `Settings` returned by the loader has passed all validation. For example, ports are in range, and the
+//!   minimum session timeout is resolved and does not exceed the maximum.
+//! * [`Settings::default`] corresponds to an empty zoo.cfg. The data directory has no default and is an empty
+//!   path.
+//! * Passwords and digests are stored as [`Secret`]s.
 
 mod auth;
 mod operate;
@@ -37,28 +38,28 @@ use super::parsed_values::ParsedValues;
 pub use super::secret::Secret;
 pub use super::secret_files::SecretFile;
 
-/// Everything the configuration says, ready to be read by the modules above.
+/// The complete configuration of a server.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     /// Client listeners and connection limits.
     pub client: Client,
     /// The IP versions that all listeners use.
     pub ip_stack: IpStack,
-    /// Ticks and session time-outs, local sessions, read-only mode.
+    /// Ticks, session timeouts, local sessions and read-only mode.
     pub session: Session,
-    /// Directories, log, snapshots, group commit, purge.
+    /// Directories, the transaction log, snapshots, group commit and purging.
     pub storage: Storage,
     /// Request and connection throttles.
     pub throttle: Throttle,
-    /// Sizes a client may reach.
+    /// Size limits for requests and transactions.
     pub limits: Limits,
-    /// What clients and parts of the tree may use.
+    /// Resource limits for clients and subtrees.
     pub fair_share: Vec<Limit>,
-    /// Digest, TTL and container nodes, quotas.
+    /// The tree digest, TTL and container znodes, and quotas.
     pub tree: Tree,
-    /// ACL switches, authentication providers, SASL and Kerberos.
+    /// ACL checks, authentication providers, SASL and Kerberos.
     pub auth: Auth,
-    /// Which four-letter words answer.
+    /// The enabled four-letter commands.
     pub fourlw: FourLw,
     /// The HTTP admin server.
     pub admin: Admin,
@@ -66,26 +67,27 @@ pub struct Settings {
     pub metrics: Metrics,
     /// The audit log.
     pub audit: Audit,
-    /// Secrets in files and memory, the rescue socket.
+    /// Protection of secrets, the rescue socket and systemd readiness.
     pub safety: Safety,
-    /// TLS towards clients and between servers.
+    /// TLS for client connections and between servers.
     pub tls: Tls,
-    /// Members of the ensemble and everything between them.
+    /// Ensemble membership and communication between members.
     pub quorum: Quorum,
-    /// The JAAS file (`java.security.auth.login.config`), if one is named.
+    /// The parsed JAAS file (`java.security.auth.login.config`), if one is configured.
     pub jaas: Option<Arc<Jaas>>,
-    /// Files that hold secrets, as far as the configuration names them.
+    /// The configured files that contain secrets.
     pub secret_files: Vec<SecretFile>,
-    /// What was written, by Java property, as far as it may be shown: `***` for secrets, nothing that no table
-    /// knows.
+    /// The explicitly configured values by system property name, in a form that is safe to show. Secrets are
+    /// replaced by `***`, and unknown keys are omitted.
     pub written: BTreeMap<String, String>,
-    /// Keys that no table knows, by their system property (`zookeeper.x`), as
-    /// ZooKeeper keeps them. Their values may be anything: not for printing.
+    /// Unknown keys, stored as system properties (`zookeeper.x`) as ZooKeeper does. Their values could be
+    /// secrets and must not be printed.
     pub properties: BTreeMap<String, Secret>,
 }
 
 impl Settings {
-    /// The settings that values stand for.
+    /// Builds the settings from validated values. The loader later fills in the parts that come from other
+    /// files.
     pub fn read(given: &ParsedValues) -> Self {
         Settings {
             client: Client::read(given),
@@ -118,7 +120,7 @@ impl Default for Settings {
     }
 }
 
-/// Each group alone has its defaults, too.
+/// Implements `Default` for each settings group, using the defaults from the key table.
 macro_rules! defaults {
     ($($group:ty),*) => {$(
         impl Default for $group {

@@ -1,8 +1,5 @@
-//! Settings of what operators look at: four-letter words, admin server, metrics, audit.
-//!
-//! # Invariants
-//!
-//! * `srvr` always answers.
+//! Settings for operating the server: four-letter commands, the admin server, metrics, auditing and the
+//! protection of secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -13,7 +10,7 @@ use super::super::secret::Secret;
 use super::super::values::is_host;
 use super::tls::TlsSide;
 
-/// The four-letter words that there are, as `4lw.commands.whitelist` spells them.
+/// All four-letter commands, as they are spelled in `4lw.commands.whitelist`.
 pub const FOUR_LETTER_WORDS: [&str; 19] = [
     "ruok",
     "isro",
@@ -36,12 +33,13 @@ pub const FOUR_LETTER_WORDS: [&str; 19] = [
     "telnet close",
 ];
 
-/// `4lw.commands.whitelist`: which four-letter words answer.
+/// `4lw.commands.whitelist`: the enabled four-letter commands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FourLw {
-    /// `*`.
+    /// All commands are enabled (`*`).
     All,
-    /// These; `srvr` is always among them, `isro` too in read-only mode.
+    /// Only these commands are enabled. The set always includes `srvr`, and includes `isro` if read-only mode
+    /// is enabled.
     Only(BTreeSet<String>),
 }
 
@@ -58,7 +56,7 @@ impl FourLw {
         FourLw::Only(words)
     }
 
-    /// Whether `word` may answer.
+    /// Returns whether the command `word` is enabled.
     pub fn allows(&self, word: &str) -> bool {
         match self {
             FourLw::All => true,
@@ -67,7 +65,7 @@ impl FourLw {
     }
 }
 
-/// The HTTP admin server.
+/// Settings for the HTTP admin server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Admin {
     /// `admin.enableServer`.
@@ -92,16 +90,17 @@ pub struct Admin {
     pub snapshot_enabled: bool,
     /// `admin.restore.enabled`.
     pub restore_enabled: bool,
-    /// `admin.serverPort` or `admin.serverAddress` was written: a port in use is then an error.
+    /// `admin.serverPort` or `admin.serverAddress` is set explicitly. In that case it is an error if the port
+    /// is already in use.
     pub is_written: bool,
-    /// Who may do what.
+    /// Authentication and roles.
     pub auth: AdminAuth,
 }
 
-/// Who may do what at the admin server.
+/// Authentication and roles for the admin server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminAuth {
-    /// Any key of `admin.auth` was written: nothing but health and metrics is told without identity.
+    /// Whether any `admin.auth` key is set. If so, unauthenticated clients can read only health and metrics.
     pub is_written: bool,
     /// `admin.auth.kerberos`.
     pub kerberos: bool,
@@ -109,9 +108,9 @@ pub struct AdminAuth {
     pub kerberos_keytab: Option<PathBuf>,
     /// `admin.auth.kerberos.principal`.
     pub kerberos_principal: String,
-    /// `admin.auth.x509`: certificates are asked for.
+    /// `admin.auth.x509`: whether client certificates are requested.
     pub x509: bool,
-    /// `admin.auth.digest`: users and passwords are taken.
+    /// `admin.auth.digest`: whether user names and passwords are accepted.
     pub digest: bool,
     /// `admin.auth.read.<n>`: `scheme:id`.
     pub readers: Vec<ConfiguredId>,
@@ -147,7 +146,7 @@ impl AdminAuth {
 impl Admin {
     pub(super) fn read(given: &ParsedValues) -> Self {
         let server_address = given.word("admin.serverAddress");
-        // What is no port or no address switches it off, as in ZooKeeper.
+        // An invalid port or address disables the admin server, as in ZooKeeper.
         let can_listen = given.port("admin.serverPort").is_some() && is_host(&server_address);
         Admin {
             enable_server: given.flag("admin.enableServer") && can_listen,
@@ -167,32 +166,32 @@ impl Admin {
     }
 }
 
-/// The metrics provider.
+/// Settings for the metrics provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Metrics {
-    /// `metricsProvider.className` names the Prometheus provider.
+    /// `metricsProvider.className` selects the Prometheus provider.
     pub prometheus: bool,
-    /// `metricsProvider.className` names the provider that shows nothing.
+    /// `metricsProvider.className` selects the null provider, which publishes no metrics.
     pub nothing: bool,
     /// `metricsProvider.httpHost`.
     pub http_host: String,
-    /// `metricsProvider.httpPort`; `None` where TLS alone is spoken.
+    /// `metricsProvider.httpPort`, or `None` if metrics are served only over HTTPS.
     pub http_port: Option<u16>,
-    /// `metricsProvider.exportJvmInfo`: the `process_` series.
+    /// `metricsProvider.exportJvmInfo`: whether the `process_` series are exported.
     pub export_jvm_info: bool,
-    /// `metricsProvider.jvmAliases`: `jvm_` series from figures of the process.
+    /// `metricsProvider.jvmAliases`: whether `jvm_` series are derived from the process metrics.
     pub jvm_aliases: bool,
-    /// `metricsProvider.httpsPort`; `None` is no TLS.
+    /// `metricsProvider.httpsPort`, or `None` if HTTPS is disabled.
     pub https_port: Option<u16>,
-    /// The keys `metricsProvider.ssl.*`.
+    /// The TLS configuration from `metricsProvider.ssl.*`.
     pub tls: TlsSide,
-    /// `slow.operations.thresholdMs`; `None` is off.
+    /// `slow.operations.thresholdMs`, or `None` if disabled.
     pub slow_threshold_ms: Option<u32>,
-    /// `kerberos.keytab.maxAgeDays`; `None` is unknown.
+    /// `kerberos.keytab.maxAgeDays`, or `None` if unknown.
     pub keytab_max_age_days: Option<u32>,
-    /// `leader.ackLoggingFrequency`; `None` is off.
+    /// `leader.ackLoggingFrequency`, or `None` if disabled.
     pub ack_logging_frequency: Option<u32>,
-    /// Every `metricsProvider.x` that is a text, prefix stripped.
+    /// All text-valued `metricsProvider.x` settings, with the prefix removed from the key.
     pub other: BTreeMap<String, Secret>,
 }
 
@@ -201,7 +200,7 @@ impl Metrics {
         let own = given.family("metricsProvider.");
         let https_port = u16::try_from(given.int("metricsProvider.httpsPort")).ok();
         let http_port = given.port("metricsProvider.httpPort");
-        // Whoever asks for TLS and says nothing of a plain port, or gives it the same number, means TLS.
+        // With an HTTPS port, plain HTTP is served only if its port is set explicitly and is a different one.
         let plain = https_port.is_none() || given.has("metricsProvider.httpPort");
         let provider = given.word("metricsProvider.className");
         Metrics {
@@ -221,12 +220,12 @@ impl Metrics {
     }
 }
 
-/// What protects secrets, the way out when nobody has rights any more, and when the service is ready.
+/// Settings for the protection of secrets, the rescue socket and systemd readiness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Safety {
-    /// `secrets.strictPermissions`: others who may read secrets stop the start.
+    /// `secrets.strictPermissions`: refuse to start if other users can read a file with secrets.
     pub strict_permissions: bool,
-    /// `process.coreDumps`: allowed.
+    /// `process.coreDumps`: whether core dumps are allowed.
     pub core_dumps: bool,
     /// `rescue.socket`.
     pub rescue_socket: Option<PathBuf>,
@@ -245,22 +244,23 @@ impl Safety {
     }
 }
 
-/// The audit log.
+/// Settings for the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Audit {
     /// `audit.enable`.
     pub enable: bool,
     /// `audit.layout`: java, mrs or json.
     pub layout: String,
-    /// `audit.file`; `None`: the server's own log.
+    /// `audit.file`, or `None` to write the records to the server's log.
     pub file: Option<PathBuf>,
     /// `audit.file.maxSizeMB`.
     pub file_max_size_mb: u32,
-    /// `audit.file.maxCount`, the newest among them.
+    /// `audit.file.maxCount`, which includes the current file.
     pub file_max_count: u32,
-    /// `audit.whenFull` is `drop`. Never with `audit.required`: a reply would wait for a dropped record for good.
+    /// `audit.whenFull` is `drop`. This is always false with `audit.required`, because a reply would wait
+    /// forever for a dropped record.
     pub drop_when_full: bool,
-    /// `audit.required`: no reply leaves before its record is on the disk.
+    /// `audit.required`: a reply is sent only after its audit record is on disk.
     pub required: bool,
 }
 

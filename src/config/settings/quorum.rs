@@ -1,8 +1,6 @@
-//! Settings of an ensemble: its members and everything between them.
+//! Settings for ensemble membership and for communication between members.
 //!
-//! # Invariants
-//!
-//! * Defaults of limits that depend on others are resolved.
+//! Defaults that depend on other keys, such as that of `connectToLearnerMasterLimit`, are already resolved.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -11,7 +9,7 @@ use std::time::Duration;
 use super::super::parsed_values::ParsedValues;
 use super::super::quorum::{Ensemble, MemberKind};
 
-/// Members of the ensemble and everything between them.
+/// Settings for ensemble membership and for communication between members.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Quorum {
     /// The members; empty for a standalone server.
@@ -19,23 +17,24 @@ pub struct Quorum {
     /// A configuration that was proposed but not yet committed when the server stopped
     /// (the `.dynamic.next` file).
     pub last_seen: Option<Ensemble>,
-    /// Content of `myid`; `None` without the file, which a standalone server may lack.
+    /// The server id from `myid`, or `None` if that file is missing, which is allowed for a standalone
+    /// server.
     pub my_id: Option<u64>,
-    /// `peerType`, corrected by the own server line.
+    /// `peerType`, overridden by the role in this server's server line.
     pub peer_type: MemberKind,
-    /// `standaloneEnabled`: a single voter runs without a quorum.
+    /// `standaloneEnabled`: whether a single voter runs in standalone mode.
     pub standalone_enabled: bool,
     /// `reconfigEnabled`.
     pub reconfig_enabled: bool,
     /// `dynamicConfigFile`.
     pub dynamic_config_file: Option<PathBuf>,
-    /// The zoo.cfg that was given: reconfigurations write it, and files beside it.
+    /// The path of zoo.cfg. A reconfiguration rewrites this file and creates others next to it.
     pub config_file: Option<PathBuf>,
-    /// `initLimit`, ticks; > 0 in an ensemble.
+    /// `initLimit`, in ticks. Positive in an ensemble.
     pub init_limit: u32,
-    /// `syncLimit`, ticks; > 0 in an ensemble.
+    /// `syncLimit`, in ticks. Positive in an ensemble.
     pub sync_limit: u32,
-    /// `connectToLearnerMasterLimit`, ticks; the init limit when not given.
+    /// `connectToLearnerMasterLimit`, in ticks. Defaults to `initLimit`.
     pub connect_to_learner_master_limit: u32,
     /// `quorumListenOnAllIPs`.
     pub listen_on_all_ips: bool,
@@ -47,19 +46,19 @@ pub struct Quorum {
     pub reachability_check_enabled: bool,
     /// `oraclePath`.
     pub oracle_path: Option<PathBuf>,
-    /// `snapshotSizeFactor`; `None` never sends log records instead of a snapshot.
+    /// `snapshotSizeFactor`, or `None` if learners are never synchronized from the transaction log on disk.
     pub snapshot_size_factor: Option<f64>,
     /// `fastleader.minNotificationInterval`, milliseconds.
     pub min_notification_interval: u32,
     /// `fastleader.maxNotificationInterval`, milliseconds.
     pub max_notification_interval: u32,
-    /// `leader.maxTimeToWaitForEpoch`, milliseconds; `None` is off.
+    /// `leader.maxTimeToWaitForEpoch` in milliseconds, or `None` if disabled.
     pub max_time_to_wait_for_epoch: Option<u32>,
     /// `electionHoldMs`.
     pub election_hold_ms: u32,
-    /// `peerSilenceMs`; `None` is off.
+    /// `peerSilenceMs`, or `None` if disabled.
     pub peer_silence: Option<u32>,
-    /// `emptyMemberWait`, milliseconds; `None` is `initLimit` ticks.
+    /// `emptyMemberWait` in milliseconds, or `None` to wait for `initLimit` ticks.
     pub empty_member_wait: Option<u32>,
     /// `shutdownDrainMs`.
     pub shutdown_drain: Duration,
@@ -77,23 +76,23 @@ pub struct Quorum {
     pub leader_connect_delay_ms: u32,
     /// `cnxTimeout`, milliseconds.
     pub cnx_timeout: u32,
-    /// `quorumCnxnTimeoutMs`; the sync limit's time when not given.
+    /// `quorumCnxnTimeoutMs`. Defaults to `syncLimit` ticks, converted to milliseconds.
     pub quorum_cnxn_timeout_ms: u32,
     /// `tcpKeepAlive`.
     pub tcp_keep_alive: bool,
-    /// `electionPortBindRetry`; `None` is without end.
+    /// `electionPortBindRetry`, or `None` to retry forever.
     pub election_port_bind_retry: Option<u32>,
     /// `leader.nodelay`.
     pub leader_nodelay: bool,
     /// `follower.nodelay`.
     pub follower_nodelay: bool,
-    /// `observerMasterPort`; `None` is off.
+    /// `observerMasterPort`, or `None` if disabled.
     pub observer_master_port: Option<u16>,
     /// `secondSite.servers`; empty without a second site.
     pub second_site: BTreeSet<u64>,
-    /// `secondSite.bandwidth`, bytes a second; `None` is no limit.
+    /// `secondSite.bandwidth` in bytes per second, or `None` if unlimited.
     pub site_bandwidth: Option<u64>,
-    /// `syncEnabled`: observers write log and snapshots.
+    /// `syncEnabled`: whether observers write a log and snapshots. Oxkeeper's observers always do.
     pub sync_enabled: bool,
     /// `observer.reconnectDelayMs`.
     pub observer_reconnect_delay_ms: u64,
@@ -113,7 +112,7 @@ pub struct Quorum {
     pub ssl_reload_cert_files: bool,
 }
 
-/// SASL between servers.
+/// Settings for SASL authentication between servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumSasl {
     /// `quorum.auth.enableSasl`.
@@ -132,13 +131,14 @@ pub struct QuorumSasl {
     pub canonicalize_host_names: bool,
     /// `server.realm`.
     pub server_realm: Option<String>,
-    /// `quorum.auth.allowedPrincipals`: full principals of the servers; empty: our own name and realm with the
-    /// hosts of the ensemble.
+    /// `quorum.auth.allowedPrincipals`: the full principals that may join as servers. If empty, a principal
+    /// must have this server's name and realm, and the host of an ensemble member.
     pub allowed_principals: Vec<String>,
 }
 
 impl Quorum {
-    /// The settings but for what stands in files of their own: members, `myid`.
+    /// Builds the quorum settings from validated values. The loader fills in the members and the server id
+    /// later, because they may come from other files.
     pub(super) fn read(given: &ParsedValues) -> Self {
         let or = |id, other| given.limit(id).unwrap_or(other);
         let (init_limit, sync_limit) = (given.number("initLimit"), given.number("syncLimit"));
@@ -198,7 +198,8 @@ impl Quorum {
         }
     }
 
-    /// Whether this configuration asks for an ensemble (ZooKeeper's `isDistributed`).
+    /// Returns whether the server runs as a member of an ensemble rather than standalone (ZooKeeper's
+    /// `isDistributed`).
     pub fn is_distributed(&self) -> bool {
         !self.standalone_enabled || self.ensemble.voters() > 1
     }

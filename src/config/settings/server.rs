@@ -1,41 +1,40 @@
-//! Settings of the standalone server: listeners, sessions, storage, throttles.
+//! Settings that apply to both standalone servers and ensemble members: listeners, sessions, storage,
+//! throttling and the data tree.
 //!
-//! # Invariants
-//!
-//! * "Off" and "unlimited" are `None` where ZooKeeper writes 0 or -1, so that no
-//!   reader has to know which of the two a key uses.
+//! Where ZooKeeper uses 0 or -1 for "disabled" or "unlimited", these structs generally use `None`, so that
+//! callers need not know which number a key uses.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use super::super::parsed_values::ParsedValues;
 
-/// Client listeners and how many connections they take.
+/// Settings for the client listeners and their connection limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Client {
-    /// `clientPort`: plain listener; `None` when not configured, 0 for any free port.
+    /// `clientPort`: the plaintext port, or `None` if not configured. 0 selects any free port.
     pub client_port: Option<u16>,
-    /// `clientPortAddress`: host or address to bind; `None` is the wildcard.
+    /// `clientPortAddress`: the host or address to bind, or `None` for all addresses.
     pub client_port_address: Option<String>,
-    /// `secureClientPort`: TLS listener.
+    /// `secureClientPort`: the TLS port.
     pub secure_client_port: Option<u16>,
-    /// `secureClientPortAddress`: host or address to bind; `None` is the wildcard.
+    /// `secureClientPortAddress`: the host or address to bind, or `None` for all addresses.
     pub secure_client_port_address: Option<String>,
-    /// `clientPortListenBacklog`: `None` leaves it to the operating system.
+    /// `clientPortListenBacklog`, or `None` for the built-in default.
     pub client_port_listen_backlog: Option<u32>,
-    /// `maxClientCnxns`: connections per client address; `None` is unlimited.
+    /// `maxClientCnxns`: the maximum number of connections per client address, or `None` if unlimited.
     pub max_client_cnxns: Option<u32>,
-    /// `maxCnxns`: connections per listener over all addresses; `None` is unlimited.
+    /// `maxCnxns`: the maximum total number of connections per listener, or `None` if unlimited.
     pub max_cnxns: Option<u32>,
     /// `clientTcpKeepAlive`.
     pub client_tcp_keep_alive: bool,
-    /// `nio.sessionlessCnxnTimeout`, milliseconds: a connection without a session is closed after it.
+    /// `nio.sessionlessCnxnTimeout`, in milliseconds: the idle timeout for connections without a session.
     pub sessionless_cnxn_timeout: u32,
-    /// `client.portUnification`: the plain port also takes TLS.
+    /// `client.portUnification`: whether the plaintext port also accepts TLS.
     pub port_unification: bool,
-    /// `client.certReload`: key and trust store are read again when they change.
+    /// `client.certReload`: whether the key store and trust store are reloaded when they change.
     pub cert_reload: bool,
-    /// `netty.server.outstandingHandshake.limit`; `None` is unlimited.
+    /// `netty.server.outstandingHandshake.limit`, or `None` for the built-in limit.
     pub outstanding_handshake_limit: Option<u32>,
     /// `netty.server.earlyDropSecureConnectionHandshakes`.
     pub early_drop_secure_connection_handshakes: bool,
@@ -77,14 +76,14 @@ impl IpStack {
     }
 }
 
-/// Ticks and session time-outs (milliseconds), local sessions, read-only mode.
+/// Settings for ticks, session timeouts, local sessions and read-only mode. Times are in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Session {
-    /// `tickTime`, > 0.
+    /// `tickTime`. Always positive.
     pub tick_time: i32,
-    /// `minSessionTimeout`, resolved (two ticks when not given).
+    /// `minSessionTimeout`. Defaults to 2 ticks.
     pub min_session_timeout: i32,
-    /// `maxSessionTimeout`, resolved (twenty ticks when not given), >= the minimum.
+    /// `maxSessionTimeout`. Defaults to 20 ticks, and is never less than the minimum.
     pub max_session_timeout: i32,
     /// `localSessionsEnabled`.
     pub local_sessions_enabled: bool,
@@ -116,7 +115,7 @@ impl Session {
 /// `snapshot.compression.method`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Compression {
-    /// Plain files.
+    /// Snapshots are not compressed.
     #[default]
     None,
     /// `gz`.
@@ -125,48 +124,49 @@ pub enum Compression {
     Snappy,
 }
 
-/// Directories, log, snapshots, group commit, purge.
+/// Settings for directories, the transaction log, snapshots, group commit and purging.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Storage {
-    /// `dataDir`: snapshots, epoch files and `myid`; `version-2` lies below it.
+    /// `dataDir`: holds `myid`, and the `version-2` directory with the snapshots and epoch files.
     pub data_dir: PathBuf,
-    /// `dataLogDir`: transaction logs; the data directory when not given.
+    /// `dataLogDir`: holds the transaction logs. Defaults to the data directory.
     pub data_log_dir: PathBuf,
-    /// `autopurge.snapRetainCount`, >= 3.
+    /// `autopurge.snapRetainCount`. At least 3.
     pub snap_retain_count: u32,
-    /// `autopurge.purgeInterval`; `None` is off.
+    /// `autopurge.purgeInterval`, or `None` if purging is disabled.
     pub purge_interval: Option<Duration>,
-    /// `preAllocSize`, in bytes here (KiB in the key); 0 is off.
+    /// `preAllocSize`, converted from KiB to bytes. 0 disables preallocation.
     pub pre_alloc_size: u64,
-    /// `snapCount`, >= 2.
+    /// `snapCount`. At least 2.
     pub snap_count: u32,
-    /// `snapSizeLimitInKb`, in bytes here; `None` is off.
+    /// `snapSizeLimitInKb` converted to bytes, or `None` if disabled.
     pub snap_size_limit: Option<u64>,
-    /// `txnLogSizeLimitInKb`, in bytes here; `None` is off.
+    /// `txnLogSizeLimitInKb` converted to bytes, or `None` if disabled.
     pub txn_log_size_limit: Option<u64>,
-    /// `forceSync`: whether the log is synced before anything is promised.
+    /// `forceSync`: whether the log is synced to disk before a write is acknowledged.
     pub force_sync: bool,
     /// `fsync.warningthresholdms`, milliseconds.
     pub fsync_warning_threshold_ms: u64,
     /// `snapshot.compression.method`.
     pub snapshot_compression: Compression,
-    /// `snapshot.trust.empty`: start from logs although there is no snapshot.
+    /// `snapshot.trust.empty`: start from the transaction logs even if there is no snapshot.
     pub snapshot_trust_empty: bool,
     /// `datadir.autocreate`: create missing `version-2` directories.
     pub datadir_autocreate: bool,
     /// `db.autocreate`: an empty database counts as valid without the `initialize` file.
     pub db_autocreate: bool,
-    /// `selfRepair`: a member whose files are damaged or lost learns them anew.
+    /// `selfRepair`: a member whose files are damaged or lost fetches the data from the leader again.
     pub self_repair: bool,
-    /// `serializeLastProcessedZxid.enabled`: third trailer of a snapshot.
+    /// `serializeLastProcessedZxid.enabled`: write the last processed zxid as the third trailer of a
+    /// snapshot.
     pub serialize_last_processed_zxid: bool,
     /// `flushDelay`, milliseconds.
     pub flush_delay: u64,
-    /// `maxWriteQueuePollTime`, milliseconds; a third of the flush delay when not given.
+    /// `maxWriteQueuePollTime`, in milliseconds. Defaults to a third of the flush delay.
     pub max_write_queue_poll_time: u64,
-    /// `maxBatchSize`, requests in a group commit; `None` is unlimited.
+    /// `maxBatchSize`: the maximum number of requests in a group commit, or `None` if unlimited.
     pub max_batch_size: Option<u32>,
-    /// `commitLogCount`, >= 500: committed proposals kept in memory.
+    /// `commitLogCount`: the number of committed proposals kept in memory. At least 500.
     pub commit_log_count: u32,
 }
 
@@ -207,12 +207,12 @@ impl Storage {
     }
 }
 
-/// Request throttles.
+/// Settings for request throttling.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Throttle {
-    /// `globalOutstandingLimit`, requests of all clients in the server.
+    /// `globalOutstandingLimit`: the limit on requests in progress, over all clients.
     pub global_outstanding_limit: u32,
-    /// `request_throttle_max_requests`; `None` is off.
+    /// `request_throttle_max_requests`, or `None` if disabled.
     pub request_throttle_max_requests: Option<u32>,
     /// `request_throttle_stall_time`, milliseconds.
     pub request_throttle_stall_time: u32,
@@ -226,11 +226,11 @@ pub struct Throttle {
     pub request_throttler_shutdown_timeout: u32,
     /// `compatibleErrorCodes`: send only error codes that old clients know.
     pub compatible_error_codes: bool,
-    /// `throttled_op_wait_time`, milliseconds; `None` is off.
+    /// `throttled_op_wait_time` in milliseconds, or `None` if disabled.
     pub throttled_op_wait_time: Option<u32>,
-    /// `largeRequestMaxBytes`: budget of all large requests together.
+    /// `largeRequestMaxBytes`: the maximum combined size of all large requests in progress.
     pub large_request_max_bytes: usize,
-    /// `largeRequestThreshold`, bytes; `None` is off.
+    /// `largeRequestThreshold` in bytes, or `None` if disabled.
     pub large_request_threshold: Option<usize>,
     /// `connection_throttle_*`.
     pub connection: ConnectionThrottle,
@@ -255,18 +255,19 @@ impl Throttle {
     }
 }
 
-/// `connection_throttle_*`: the token bucket of new connections (BlueThrottle).
-/// Weights are already resolved against each other; tokens are already multiplied
-/// by the global weight when weights are enabled.
+/// `connection_throttle_*`: the token bucket that throttles new connections (ZooKeeper's `BlueThrottle`).
+///
+/// The global and renewal weights have already been raised to at least the local weight. If weights are
+/// enabled, `tokens` and `fill_count` have already been multiplied by the global weight.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConnectionThrottle {
-    /// `..._tokens`; `None` is off.
+    /// `..._tokens`, or `None` if the throttle is disabled.
     pub tokens: Option<u32>,
     /// `..._fill_time`, milliseconds.
     pub fill_time: u32,
-    /// `..._fill_count`, tokens a fill.
+    /// `..._fill_count`: the tokens added by each refill.
     pub fill_count: u32,
-    /// `..._freeze_time`, milliseconds; `None` is off.
+    /// `..._freeze_time` in milliseconds, or `None` if disabled.
     pub freeze_time: Option<u32>,
     /// `..._drop_increase`.
     pub drop_increase: f64,
@@ -307,12 +308,12 @@ impl ConnectionThrottle {
     }
 }
 
-/// Sizes a client may reach.
+/// Size limits for requests and transactions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// `jute.maxbuffer`, bytes: largest client frame.
+    /// `jute.maxbuffer`: the maximum size of a client frame, in bytes.
     pub jute_maxbuffer: usize,
-    /// `jute.maxbuffer.extrasize`, bytes: what a record may take beyond it.
+    /// `jute.maxbuffer.extrasize`: the number of bytes by which a transaction record may exceed that size.
     pub jute_maxbuffer_extrasize: usize,
 }
 
@@ -329,24 +330,25 @@ impl Limits {
     }
 }
 
-/// Digest, TTL and container nodes, quotas.
+/// Settings for the tree digest, TTL and container znodes, and quotas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tree {
-    /// `digest.enabled`: the tree digest is kept and written.
+    /// `digest.enabled`: whether the tree digest is maintained and recorded.
     pub digest_enabled: bool,
     /// `extendedTypesEnabled`: TTL nodes may be created.
     pub extended_types_enabled: bool,
-    /// `emulate353TTLNodes`: owners in the encoding of 3.5.3 are TTL nodes too.
+    /// `emulate353TTLNodes`: also recognize TTL znodes whose owner field uses the encoding of ZooKeeper
+    /// 3.5.3.
     pub emulate_353_ttl_nodes: bool,
-    /// `enforceQuota`: hard limits are errors.
+    /// `enforceQuota`: reject writes that would exceed a hard quota.
     pub enforce_quota: bool,
-    /// `closeSessionTxn.enabled`: closeSession carries the ephemeral paths.
+    /// `closeSessionTxn.enabled`: a `closeSession` transaction lists the session's ephemeral paths.
     pub close_session_txn_enabled: bool,
     /// `znode.container.checkIntervalMs`.
     pub container_check_interval_ms: u32,
-    /// `znode.container.maxPerMinute`, >= 1.
+    /// `znode.container.maxPerMinute`. At least 1.
     pub container_max_per_minute: u32,
-    /// `znode.container.maxNeverUsedIntervalMs`; `None` is never.
+    /// `znode.container.maxNeverUsedIntervalMs`, or `None` if unused containers are never deleted.
     pub container_max_never_used_interval_ms: Option<u64>,
 }
 

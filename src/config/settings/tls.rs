@@ -1,9 +1,5 @@
-//! Settings of TLS, once for clients (`ssl.*`) and once between servers
-//! (`ssl.quorum.*`).
-//!
-//! # Invariants
-//!
-//! * Both sides have the same fields; only their defaults differ.
+//! TLS settings for client connections (`ssl.*`), connections between servers (`ssl.quorum.*`) and the
+//! metrics listener (`metricsProvider.ssl.*`). All three are represented by [`TlsSide`].
 
 use std::path::PathBuf;
 
@@ -17,11 +13,11 @@ use super::super::values::Checked;
 /// `ssl.clientAuth`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ClientAuth {
-    /// No certificate is asked for.
+    /// No certificate is requested.
     None,
-    /// A certificate is asked for and verified if it comes.
+    /// A certificate is requested, and is verified if the peer presents one.
     Want,
-    /// Without a verified certificate there is no connection.
+    /// The connection is refused unless the peer presents a valid certificate.
     #[default]
     Need,
 }
@@ -38,25 +34,25 @@ pub enum StoreKind {
     Bcfks,
 }
 
-/// One store of keys or of trusted certificates.
+/// A key store or a trust store.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Store {
     /// `location`.
     pub location: Option<PathBuf>,
     /// `password`.
     pub password: Secret,
-    /// `passwordPath`: a file whose text wins over `password`.
+    /// `passwordPath`: a file that holds the password. Takes precedence over `password`.
     pub password_path: Option<PathBuf>,
-    /// `type`; `None` means by the extension of the location.
+    /// `type`, or `None` to determine the format from the file extension.
     pub kind: Option<StoreKind>,
 }
 
-/// One side of TLS.
+/// The TLS configuration for one kind of connection: client, quorum or metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsSide {
-    /// `protocol`; `None` is both TLS 1.3 and 1.2.
+    /// `protocol`, or `None` to allow both TLS 1.3 and TLS 1.2.
     pub protocol: Option<String>,
-    /// `enabledProtocols`; empty means what `protocol` says.
+    /// `enabledProtocols`. If empty, `protocol` applies.
     pub enabled_protocols: Vec<String>,
     /// `ciphersuites`; empty means the built-in list.
     pub ciphersuites: Vec<String>,
@@ -70,27 +66,28 @@ pub struct TlsSide {
     pub client_hostname_verification: bool,
     /// `allowReverseDnsLookup`.
     pub allow_reverse_dns_lookup: bool,
-    /// `allowedNames`: what certificates of connecting peers may be for, beside their address or the
-    /// `server.N` hosts.
+    /// `allowedNames`: names to accept in a connecting peer's certificate, in addition to the peer's address
+    /// or the `server.N` hosts.
     pub allowed_names: Vec<String>,
     /// `crl`.
     pub crl: bool,
-    /// `crlPath`: files with revocation lists; one switches the check on.
+    /// `crlPath`: files with certificate revocation lists. Any entry enables the revocation check.
     pub crl_path: Vec<PathBuf>,
     /// `ocsp`.
     pub ocsp: bool,
     /// `clientAuth`.
     pub client_auth: ClientAuth,
-    /// `handshakeDetectionTimeoutMillis`, >= 1.
+    /// `handshakeDetectionTimeoutMillis`. At least 1.
     pub handshake_detection_timeout_millis: u32,
 }
 
 impl TlsSide {
-    /// The side that properties (`zookeeper.ssl.*`) describe; `prefix` is that of its keys (`ssl.`).
+    /// Builds a TLS configuration from system properties such as `zookeeper.ssl.*`. `prefix` is the prefix of
+    /// the corresponding zoo.cfg keys, such as `ssl.`, and `property` looks up a property by its full name.
     ///
     /// # Errors
     ///
-    /// The property with what is wrong with its value.
+    /// Returns a message that names the first property with an invalid value.
     pub fn of_properties(prefix: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<TlsSide, String> {
         let mut given = ParsedValues::default();
         for key in keys::all().filter(|key| key.name.starts_with(prefix)) {
@@ -106,8 +103,8 @@ impl TlsSide {
         Ok(TlsSide::read(&given, prefix))
     }
 
-    /// The side of the metrics listener, which has fewer keys (`metricsProvider.ssl.`). A certificate is demanded
-    /// from clients unless that is switched off.
+    /// Builds the TLS configuration of the metrics listener, which has fewer keys (`metricsProvider.ssl.*`).
+    /// Client certificates are required by default.
     pub(super) fn of_metrics(given: &ParsedValues) -> Self {
         let id = |name: &str| format!("metricsProvider.ssl.{name}");
         let store = |name: &str| Store {
@@ -171,7 +168,7 @@ impl TlsSide {
     }
 }
 
-/// The format that a key names; `None`: by the extension of the file.
+/// Parses a store type. `None` means that the file extension determines the format.
 fn kind_of(word: &str) -> Option<StoreKind> {
     match word {
         "JKS" => Some(StoreKind::Jks),
@@ -182,7 +179,7 @@ fn kind_of(word: &str) -> Option<StoreKind> {
     }
 }
 
-/// TLS towards clients and between servers.
+/// TLS settings for client connections and between servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
     /// `ssl.*`.

@@ -1,8 +1,8 @@
-//! A test of honesty: what the table calls working is read by some module.
+//! Checks that every setting that the key table marks as working is used somewhere outside the `config`
+//! module.
 //!
-//! # Invariants
-//!
-//! * Fields are found by their documents, which start with their key in backquotes.
+//! The test maps each field to its key through the field's doc comment, which must start with the key in
+//! backticks. It then searches the other source files for the field's name.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,8 +10,7 @@ use std::path::Path;
 
 use super::super::keys::{Status, by_name, by_property};
 
-/// Fields whose keys are called working although no module reads them yet; it only ever
-/// gets shorter.
+/// Fields that are exempt from the check, although their keys are marked as working. Do not add to this list.
 const PENDING: &[&str] = &[];
 
 const SOURCES: [&str; 5] = [
@@ -22,7 +21,7 @@ const SOURCES: [&str; 5] = [
     include_str!("tls.rs"),
 ];
 
-/// Fields of the settings with the keys they come from.
+/// Returns the name of each settings field together with its key.
 fn fields() -> Vec<(String, String)> {
     let mut fields = Vec::new();
     for source in SOURCES {
@@ -41,7 +40,7 @@ fn fields() -> Vec<(String, String)> {
     fields
 }
 
-/// All source text outside of this module.
+/// Appends the contents of all Rust files under `folder` to `text`, except for those in `src/config`.
 fn modules(folder: &Path, text: &mut String) {
     for entry in fs::read_dir(folder).unwrap().flatten() {
         let path = entry.path();
@@ -70,5 +69,5 @@ fn what_is_called_working_is_read_by_a_module() {
         }
     }
     unread.retain(|field| !PENDING.contains(field));
-    assert_eq!(unread, Vec::<&str>::new(), "called working, but no module reads these settings");
+    assert_eq!(unread, Vec::<&str>::new(), "these settings are marked as working, but no module reads them");
 }
