@@ -1,51 +1,54 @@
-//! What POSIX promises about a crash, as a model: the durable state, the operations that
-//! no sync covers yet, and every image that a crash may leave of them.
+//! A model of what a POSIX file system may leave on disk after a crash.
 //!
-//! The model has no files and no faults of its own; [`super::mem`] drives it, the simulator
-//! draws images from it by chance and the crash tests enumerate them.
+//! The model tracks the durable state and the *pending* operations, which no sync has covered yet. From these
+//! it can produce every *image*, that is, every state of the disk that a crash could leave. [`super::mem`]
+//! feeds it with operations and injects faults. The simulator picks images at random, and the crash tests
+//! enumerate them.
 //!
-//! # Invariants
+//! The model makes the following assumptions. [`DiskLies`] can break them one at a time, to show that the
+//! tests would notice.
 //!
-//! * Nothing unsynced is ordered: any subset of the pending operations may have reached the
-//!   medium, and a write in part ([`Fate::Torn`], at any sector or byte).
-//! * A sync of a file makes its contents and length durable, not its name; a sync of a folder
-//!   makes its names durable, not their contents.
-//! * A rename is atomic: a crash leaves the old name or the new one.
-//! * [`Lies`] switch these assumptions off one by one, to prove that a test would notice.
+//! * Any subset of the pending operations may reach the disk, and a write may do so only in part
+//!   ([`Fate::Torn`]), split at any byte.
+//! * Syncing a file makes its contents and length durable, but not its directory entry. Syncing a directory
+//!   makes its entries durable, but not the contents of its files.
+//! * A rename is atomic: a crash leaves either the old name or the new one.
+//! * A torn write does not affect any bytes outside the written range.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Number of a file, independent of its names.
+/// An inode number, which identifies a file independently of its name.
 pub type Ino = u64;
 
-/// One operation that changes the medium or asks it for durability.
+/// An operation that changes or syncs the disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Op {
-    /// A new, empty file.
+    /// Creates an empty file.
     Create(PathBuf, Ino),
-    /// Bytes at a position.
+    /// Writes bytes at an offset.
     Write(Ino, u64, Arc<[u8]>),
-    /// Cut or extend with zeros.
+    /// Truncates the file, or extends it with zeros.
     SetLen(Ino, u64),
-    /// Extend with zeros, never cut.
+    /// Extends the file with zeros if it is shorter than the given length.
     Extend(Ino, u64),
-    /// From, to, and the file that moves.
+    /// Renames a file. The fields are the old path, the new path and the file's inode.
     Rename(PathBuf, PathBuf, Ino),
-    /// The name of a file or of an empty folder goes away.
+    /// Removes a file or an empty directory.
     Remove(PathBuf),
-    /// A folder.
+    /// Creates a directory.
     Mkdir(PathBuf),
-    /// Contents and length of a file become durable.
+    /// Makes the contents and length of a file durable.
     SyncFile(Ino),
-    /// A sync that failed: what it should have covered is never covered again.
+    /// A failed sync of a file. No later sync covers the operations that were pending on that file.
     SyncFailed(Ino),
-    /// Names in a folder become durable.
+    /// Makes the entries of a directory durable.
     SyncDir(PathBuf),
 }
 
 impl Op {
+    /// Returns the file whose sync makes this operation durable.
     fn file(&self) -> Option<Ino> {
         match self {
             Op::Write(i, ..) | Op::SetLen(i, _) | Op::Extend(i, _) => Some(*i),
@@ -53,6 +56,7 @@ impl Op {
         }
     }
 
+    /// Returns the directory whose sync makes this operation durable.
     fn folder(&self) -> Option<&Path> {
         match self {
             Op::Create(p, _) | Op::Rename(_, p, _) | Op::Remove(p) | Op::Mkdir(p) => p.parent(),
@@ -61,24 +65,24 @@ impl Op {
     }
 }
 
-/// Files and names at one moment.
+/// The contents of a file system at one point in time.
 #[derive(Clone, Default, Debug)]
 pub struct State {
-    /// Contents by number.
+    /// File contents by inode.
     pub files: BTreeMap<Ino, Arc<Vec<u8>>>,
-    /// Names of files.
+    /// The inode that each file path refers to.
     pub names: BTreeMap<PathBuf, Ino>,
-    /// Folders.
+    /// The paths of all directories.
     pub dirs: BTreeSet<PathBuf>,
 }
 
 impl State {
-    /// The contents behind a name.
+    /// Returns the contents of the file at `path`.
     pub fn read(&self, path: &Path) -> Option<&[u8]> {
         self.names.get(path).and_then(|i| self.files.get(i)).map(|v| v.as_slice())
     }
 
-    /// The contents behind a name, to be changed in place.
+    /// Returns the contents of the file at `path` for modification.
     pub fn edit(&mut self, path: &Path) -> Option<&mut Vec<u8>> {
         let ino = self.names.get(path)?;
         self.files.get_mut(ino).map(Arc::make_mut)
@@ -104,6 +108,8 @@ impl State {
                 }
             }
             Op::Rename(from, to, ino) => {
+                // In a crash image, an earlier operation on the old name may have been lost, so that name may
+                // be missing or refer to another file.
                 if self.names.get(from) == Some(ino) {
                     self.names.remove(from);
                 }
@@ -135,66 +141,69 @@ fn write_at(file: &mut Vec<u8>, at: u64, bytes: &[u8]) {
     }
 }
 
-/// What a crash made of one pending operation.
+/// The outcome of one pending operation in a crash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fate {
-    /// It reached the medium.
+    /// The operation reached the disk.
     Kept,
-    /// It did not.
+    /// The operation did not reach the disk.
     Lost,
-    /// A write of which only some bytes arrived. Other operations: [`Fate::Kept`].
+    /// Only part of a write reached the disk. For other operations this is the same as [`Fate::Kept`].
     Torn(Tear),
 }
 
-/// Which bytes of a write arrived.
+/// The part of a torn write that reached the disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Tear {
-    /// The first `n` bytes; the file is no longer than them.
+    /// Only the first `n` bytes. The file is not extended beyond them.
     Prefix(usize),
-    /// All but the first `n` bytes, which read as before.
+    /// All but the first `n` bytes, which keep their previous contents.
     Suffix(usize),
-    /// All but `from..to`.
+    /// All but the bytes in the range `from..to`.
     Hole(usize, usize),
-    /// None, but the length.
+    /// None of the bytes, but the file has its new length.
     LengthOnly,
 }
 
-/// Assumptions about the medium that are false on purpose.
+/// Switches that make the model violate the assumptions that the storage layer relies on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Lies {
-    /// A sync of a file says yes and does nothing.
+    /// Syncing a file succeeds but has no effect.
     pub sync_file: bool,
-    /// A sync of a folder says yes and does nothing.
+    /// Syncing a directory succeeds but has no effect.
     pub sync_dir: bool,
-    /// A rename removes both names, then makes the new one: a crash may leave neither.
+    /// A rename first removes both names and then creates the new one, so a crash may leave neither.
     pub rename_in_two_steps: bool,
-    /// A write that a crash tears takes the rest of its 512-byte sectors with it, synced or not.
+    /// A torn write zeroes the rest of the 512-byte sectors that it touches, even if those bytes had been
+    /// synced.
     pub tear_neighbours: bool,
 }
 
-/// The durable state and what may still be lost.
+/// The durable state of a disk, and the pending operations that a crash may still lose.
 #[derive(Clone, Default, Debug)]
 pub struct Media {
     base: State,
     pending: Vec<Pending>,
-    /// Which assumptions do not hold.
+    /// The assumptions that this model violates.
     pub lies: Lies,
 }
 
 #[derive(Clone, Debug)]
 struct Pending {
     op: Op,
-    /// A sync of it failed: no later sync makes it durable.
+    /// Whether a sync of this operation has failed. No later sync makes it durable, just as Linux does not
+    /// retry pages after a failed writeback.
     doomed: bool,
 }
 
 impl Media {
-    /// A medium on which `base` is durable.
+    /// Creates a model in which `base` is durable and nothing is pending.
     pub fn new(base: State, lies: Lies) -> Media {
         Media { base, pending: Vec::new(), lies }
     }
 
-    /// Takes note of an operation.
+    /// Records an operation. A sync makes the pending operations that it covers durable, and other operations
+    /// become pending.
     pub fn note(&mut self, op: &Op) {
         match op {
             Op::SyncFile(ino) if !self.lies.sync_file => self.settle(|p| p.file() == Some(*ino)),
@@ -207,6 +216,7 @@ impl Media {
                 }
             }
             Op::SyncFile(_) | Op::SyncDir(_) => {}
+            // The root has no parent directory that could be synced, so it is durable immediately.
             Op::Mkdir(root) if root.parent().is_none() => self.base.apply(op),
             Op::Rename(from, to, ino) if self.lies.rename_in_two_steps => {
                 for op in [Op::Remove(to.clone()), Op::Remove(from.clone()), Op::Create(to.clone(), *ino)] {
@@ -221,6 +231,7 @@ impl Media {
         self.pending.push(Pending { op, doomed: false });
     }
 
+    /// Applies the pending operations that `covered` selects to the durable state.
     fn settle(&mut self, covered: impl Fn(&Op) -> bool) {
         let base = &mut self.base;
         self.pending.retain(|p| {
@@ -232,12 +243,13 @@ impl Media {
         });
     }
 
-    /// What a crash may lose, oldest first.
+    /// Returns the operations that a crash may lose, oldest first.
     pub fn pending(&self) -> impl ExactSizeIterator<Item = &Op> {
         self.pending.iter().map(|p| &p.op)
     }
 
-    /// The state that a crash leaves; operations beyond the end of `fates` are lost.
+    /// Returns the state after a crash in which each pending operation has the corresponding entry of `fates`
+    /// as its outcome. Operations beyond the end of `fates` are lost.
     pub fn image(&self, fates: &[Fate]) -> State {
         let mut state = self.base.clone();
         for (p, fate) in self.pending.iter().zip(fates) {
@@ -252,12 +264,13 @@ impl Media {
                 (_, op) => state.apply(op),
             }
         }
+        // A file is unreachable if its directory did not survive the crash.
         let dirs = &state.dirs;
         state.names.retain(|path, _| path.parent().is_some_and(|p| dirs.contains(p)));
         state
     }
 
-    /// Edits the durable state behind a name (damage of the medium).
+    /// Returns the durable contents of a file for modification, to simulate corruption on disk.
     pub fn edit(&mut self, path: &Path) -> Option<&mut Vec<u8>> {
         self.base.edit(path)
     }
@@ -286,7 +299,7 @@ fn tear_write(state: &mut State, ino: Ino, at: u64, bytes: &[u8], tear: Tear) {
     }
 }
 
-/// Zeroes what shares a sector with the write but is not part of it.
+/// Zeroes the bytes that share a sector with the write but are not part of it.
 fn lose_neighbours(file: &mut [u8], at: u64, len: usize) {
     let (start, end) = (index(at), index(at).saturating_add(len));
     let first = start - start % SECTOR;
@@ -299,7 +312,7 @@ fn lose_neighbours(file: &mut [u8], at: u64, len: usize) {
     }
 }
 
-/// Smallest unit that a medium writes in one piece, bytes.
+/// The smallest unit that a disk writes atomically, in bytes.
 pub const SECTOR: usize = 512;
 
 #[cfg(test)]

@@ -1,11 +1,10 @@
-//! A disk in memory: what the simulator and the crash tests run storage on.
+//! An in-memory [`Disk`] with fault injection, used by the simulator and the crash tests.
 //!
-//! # Invariants
+//! A running process sees its own writes immediately, as it would through the page cache. A simulated crash
+//! leaves one of the states that the model in [`super::media`] allows.
 //!
-//! * A running process sees its own writes at once (the page cache); a crash leaves one of
-//!   the images of [`super::media`].
-//! * Every operation is counted; the n-th can be made to fail, once or from then on.
-//! * A write that fails for want of room may have written a part.
+//! Changes and syncs are counted, so a test can make the n-th operation fail, either once or from then on. A
+//! write that fails with an injected ENOSPC may still store a part of its data.
 
 use super::media::{Fate, Ino, Lies, Media, Op, State};
 use super::{DirEntry, Disk, DiskFile, Space, Synced};
@@ -13,7 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// How an operation fails.
+/// The error that an injected failure returns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
     /// EIO.
@@ -31,6 +30,7 @@ impl Fault {
     }
 }
 
+/// A scheduled failure of operation number `at`, and of all later operations if `sticky` is set.
 #[derive(Clone, Copy, Debug)]
 struct Plan {
     at: u64,
@@ -40,6 +40,7 @@ struct Plan {
 
 #[derive(Default)]
 struct World {
+    /// The file system as the running process sees it, including unsynced changes.
     now: State,
     media: Media,
     history: Vec<Op>,
@@ -55,7 +56,7 @@ struct World {
 }
 
 impl World {
-    /// Counts an operation and fails it if its turn has come.
+    /// Counts an operation, and fails it if a fault is scheduled for it.
     fn turn(&mut self) -> io::Result<()> {
         self.ops += 1;
         match self.plan {
@@ -76,7 +77,7 @@ impl World {
         self.now.names.values().filter_map(|i| self.now.files.get(i)).map(|f| f.len() as u64).sum()
     }
 
-    /// Room for a file to become `len` long.
+    /// Fails with ENOSPC if growing the file to `len` bytes would exceed the capacity.
     fn room(&self, ino: Ino, len: u64) -> io::Result<()> {
         let Some(capacity) = self.capacity else { return Ok(()) };
         let have = self.now.files.get(&ino).map_or(0, |f| f.len() as u64);
@@ -85,17 +86,17 @@ impl World {
     }
 }
 
-/// A shared handle; clones see the same disk.
+/// A handle to an in-memory disk. Clones refer to the same disk.
 #[derive(Clone, Default)]
 pub struct MemDisk(Arc<Mutex<World>>);
 
 impl MemDisk {
-    /// An empty disk.
+    /// Creates an empty disk.
     pub fn new() -> MemDisk {
         MemDisk::default()
     }
 
-    /// A disk that holds `state`, all of it durable.
+    /// Creates a disk that contains `state`, all of which is durable.
     pub fn with(state: State) -> MemDisk {
         let next_ino = state.files.keys().next_back().map_or(1, |i| i + 1);
         let world = World {
@@ -111,12 +112,12 @@ impl MemDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Which assumptions about the medium shall not hold from now on.
+    /// Makes the disk violate the given durability assumptions from now on.
     pub fn lie(&self, lies: Lies) {
         self.world().media.lies = lies;
     }
 
-    /// Starts to remember every operation; returns what is there now.
+    /// Starts recording operations for [`MemDisk::history`], and returns the current state.
     pub fn record(&self) -> State {
         let mut w = self.world();
         w.recording = true;
@@ -124,39 +125,40 @@ impl MemDisk {
         w.now.clone()
     }
 
-    /// Bytes that the files take.
+    /// Returns the total size of all files in bytes.
     pub fn used(&self) -> u64 {
         self.world().used()
     }
 
-    /// The operations since [`MemDisk::record`].
+    /// Returns the operations since the last call to [`MemDisk::record`].
     pub fn history(&self) -> Vec<Op> {
         self.world().history.clone()
     }
 
-    /// Operations so far (those that change something, and syncs).
+    /// Returns the number of changes and syncs so far. Reads are not counted.
     pub fn ops(&self) -> u64 {
         self.world().ops
     }
 
-    /// Bytes that were read so far.
+    /// Returns the number of bytes read so far.
     pub fn bytes_read(&self) -> u64 {
         self.world().bytes_read
     }
 
-    /// Makes the `at`-th operation from the start of the disk fail, and all later ones if `sticky`.
+    /// Makes operation number `at` fail, counted from the creation of the disk. If `sticky` is set, all later
+    /// operations fail too.
     pub fn fail_at(&self, at: u64, fault: Fault, sticky: bool) {
         self.world().plan = Some(Plan { at, fault, sticky });
     }
 
-    /// No injected fault any more.
+    /// Cancels the scheduled failure and makes all files readable again.
     pub fn heal(&self) {
         let mut w = self.world();
         w.plan = None;
         w.unreadable.clear();
     }
 
-    /// Bounds the disk to `bytes` of file contents; `None` is unbounded.
+    /// Limits the total size of all files to `bytes`. `None` removes the limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.world().capacity = bytes;
     }
@@ -166,12 +168,13 @@ impl MemDisk {
         self.world().without_size.push(dir.to_owned());
     }
 
-    /// Reads of this file fail with EIO.
+    /// Makes reads of this file fail with EIO.
     pub fn make_unreadable(&self, path: &Path) {
         self.world().unreadable.push(path.to_owned());
     }
 
-    /// Edits contents behind a name as damage of the medium would: durable and unnoticed.
+    /// Simulates silent corruption by applying `edit` to both the durable and the cached contents of a file.
+    /// Returns whether the file exists.
     pub fn damage(&self, path: &Path, edit: impl Fn(&mut Vec<u8>)) -> bool {
         let mut w = self.world();
         if let Some(file) = w.media.edit(path) {
@@ -180,24 +183,28 @@ impl MemDisk {
         w.now.edit(path).map(edit).is_some()
     }
 
-    /// Everything as the running process sees it.
+    /// Returns the file system as the running process sees it.
     pub fn state(&self) -> State {
         self.world().now.clone()
     }
 
-    /// The disk after a crash now: `choose(n)` picks below `n` for each pending operation.
-    /// Of 4 it keeps on 0 and 1, loses on 2 and tears on 3.
+    /// Returns the disk as it could be after a crash at this moment.
+    ///
+    /// `choose(n)` must return a number less than `n`. For each pending operation, `choose(4)` decides the
+    /// outcome: 0 and 1 keep the operation, 2 loses it, and 3 tears it if it is a write and loses it
+    /// otherwise.
     pub fn crash(&self, choose: &mut dyn FnMut(usize) -> usize) -> MemDisk {
         self.crash_with(|media| media.pending().map(|op| draw(op, choose)).collect())
     }
 
-    /// The disk after a crash now that made of the pending operations what `fates` says.
+    /// Returns the disk after a crash at this moment, with `fates` deciding the outcome of each pending
+    /// operation.
     pub fn crash_with(&self, fates: impl FnOnce(&Media) -> Vec<Fate>) -> MemDisk {
         let w = self.world();
         MemDisk::with(w.media.image(&fates(&w.media)))
     }
 
-    /// The disk after a crash that lost everything that may be lost.
+    /// Returns the disk after a crash that loses every pending operation.
     pub fn crash_losing_all(&self) -> MemDisk {
         MemDisk::with(self.world().media.image(&[]))
     }
@@ -327,7 +334,7 @@ impl Disk for MemDisk {
     }
 
     fn lock(&self, _folder: &Path) -> io::Result<()> {
-        // One process, no rivals.
+        // Only one process ever uses an in-memory disk.
         Ok(())
     }
 
@@ -341,12 +348,13 @@ impl Disk for MemDisk {
     }
 }
 
-/// An open file of a [`MemDisk`]; follows the file, not the name.
+/// An open file of a [`MemDisk`]. Like a file descriptor, it keeps referring to the same file after a rename
+/// or removal.
 pub struct MemFile {
     disk: MemDisk,
     ino: Ino,
     path: PathBuf,
-    /// Of a log: where the next write has to begin.
+    /// For a file from [`Disk::create_log`], the offset at which the next write must start.
     log_end: Option<u64>,
 }
 
@@ -378,6 +386,8 @@ impl DiskFile for MemFile {
         let mut w = self.disk.world();
         let fits = w.turn().and_then(|()| w.room(self.ino, at + bytes.len() as u64));
         if let Err(e) = fits {
+            // An injected ENOSPC stores half of the data, as a real partial write might. With a capacity
+            // limit, nothing is stored.
             if super::is_full(&e) && bytes.len() > 1 && w.capacity.is_none() {
                 let part = bytes.get(..bytes.len() / 2).unwrap_or(&[]);
                 w.perform(Op::Write(self.ino, at, Arc::from(part)));
@@ -405,7 +415,7 @@ impl DiskFile for MemFile {
     }
 
     fn release(&mut self, _from: u64) {
-        // Room is counted by length here.
+        // This disk accounts for space by file length, so there is nothing to free.
     }
 
     fn sync(&mut self) -> io::Result<Synced> {

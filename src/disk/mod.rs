@@ -1,13 +1,17 @@
-//! The storage medium as a trait, and the proof that a sync completed.
+//! The file system interface of the storage layer, and the types that prove that data has been synced.
+//!
+//! Production uses the real file system, while the simulator and the crash tests use [`mem::MemDisk`].
 //!
 //! # Invariants
 //!
-//! * What is written is durable only after [`DiskFile::sync`] of its file, and a name
-//!   (created, renamed, removed) only after [`Disk::sync_dir`] of its folder. Nothing
-//!   unsynced is ordered: that is all that POSIX promises and all that we rely on.
-//! * A [`Durable`] can only be made from a [`Synced`], and only a disk's completed
-//!   sync hands those out. A failed sync hands out nothing, ever again: the caller latches.
-//! * After a failed write or sync the same handle is never used to claim durability.
+//! * Written data is durable only after [`DiskFile::sync`] on its file. Creating, renaming or removing a file
+//!   is durable only after [`Disk::sync_dir`] on its directory. Unsynced operations may reach the disk in any
+//!   order. POSIX guarantees no more than this, and Oxkeeper relies on no more.
+//! * A [`Durable`] can only be created from a [`Synced`], which only a completed sync returns, unless
+//!   `forceSync=no`.
+//! * After a failed sync, the caller must never use the same file handle to claim durability, because a later
+//!   sync may succeed without writing the lost data. The same applies after a failed write, unless the disk
+//!   was merely full.
 
 pub mod media;
 pub mod mem;
@@ -15,59 +19,63 @@ pub mod mem;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Evidence that a sync of one file or folder completed. Only implementations of
-/// [`Disk`] make it (`tests/architecture.rs` checks who calls [`Synced::by_disk`]).
+/// Proof that a sync of a file or directory has completed.
+///
+/// Only implementations of [`Disk`] and [`DiskFile`] may create one. `tests/architecture.rs` checks the
+/// callers of [`Synced::by_disk`].
 #[derive(Debug)]
-#[must_use = "a sync is asked for because something depends on it"]
+#[must_use = "pass this proof to `Durable::new`, or bind it to a name to show that it is not needed"]
 pub struct Synced(());
 
 impl Synced {
-    /// For implementations of [`Disk`] and [`DiskFile`] alone, after the medium said yes.
+    /// Creates the proof. Only implementations of [`Disk`] and [`DiskFile`] may call this, after a sync has
+    /// succeeded.
     pub fn by_disk() -> Synced {
         Synced(())
     }
 }
 
-/// `T` is on the medium: the licence for every promise that depends on it.
+/// A value that is known to be on disk. Code that sends an acknowledgement or a vote requires one, so it
+/// cannot run before the sync.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Durable<T>(T);
 
 impl<T> Durable<T> {
-    /// Mints the proof from the evidence of the sync that covered `value`.
+    /// Wraps `value`, given the proof of the sync that covered it.
     pub fn new(value: T, _evidence: &Synced) -> Durable<T> {
         Durable(value)
     }
 
-    /// What is durable.
+    /// Returns the durable value.
     pub fn get(&self) -> &T {
         &self.0
     }
 
-    /// A weaker statement that follows from this one.
+    /// Derives another durable value. The durability of the result must follow from that of the original.
     pub fn map<U>(self, f: impl FnOnce(T) -> U) -> Durable<U> {
         Durable(f(self.0))
     }
 }
 
-/// What a folder entry is.
+/// An entry of a directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DirEntry {
-    /// File name without its folder.
+    /// The file name, without the directory.
     pub name: String,
-    /// Is it a folder?
+    /// Whether the entry is a directory.
     pub is_dir: bool,
 }
 
-/// Free and total room of a medium, bytes.
+/// The free and total space of a file system, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Space {
-    /// What an unprivileged writer may still use.
+    /// Space available to an unprivileged user.
     pub free: u64,
-    /// All of it.
+    /// Size of the file system.
     pub total: u64,
 }
 
-/// A file system, as far as a data directory needs one.
+/// The file system operations that a data directory needs.
 pub trait Disk: Clone + Send + 'static {
     /// An open file.
     type File: DiskFile;
@@ -76,44 +84,49 @@ pub trait Disk: Clone + Send + 'static {
     fn open_read(&self, path: &Path) -> io::Result<Self::File>;
     /// Opens an existing file for reading and writing.
     fn open_write(&self, path: &Path) -> io::Result<Self::File>;
-    /// Creates a file that must not exist, for reading and writing.
+    /// Creates a file and opens it for reading and writing. Fails if the file exists.
     fn create_new(&self, path: &Path) -> io::Result<Self::File>;
-    /// Creates a file that must not exist and is only ever appended to: a write begins where the last one ended, or
-    /// where the file was cut since, and behind it there are zeros. The medium may prepare for that.
+    /// Like [`Disk::create_new`], but for a file that is only appended to, which the implementation may
+    /// optimize for.
+    ///
+    /// Each write must start where the previous one ended, or at the point to which the file has since been
+    /// truncated. Everything after that position is zero.
     fn create_log(&self, path: &Path) -> io::Result<Self::File> {
         self.create_new(path)
     }
-    /// Renames over an existing file or to a new name, within one folder.
+    /// Renames a file atomically within one file system, replacing `to` if it exists.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file.
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// Removes an empty folder.
+    /// Removes an empty directory.
     fn remove_dir(&self, path: &Path) -> io::Result<()>;
-    /// Creates a folder and its parents.
+    /// Creates a directory and its missing parents.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
-    /// Lists a folder, in no order.
+    /// Lists a directory, in unspecified order.
     fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>>;
-    /// Does the path exist?
+    /// Returns whether a file or directory exists at `path`.
     fn exists(&self, path: &Path) -> io::Result<bool>;
-    /// May this process create and remove names in the folder?
+    /// Returns whether this process may create and remove entries in the directory.
     fn writable(&self, path: &Path) -> io::Result<bool>;
-    /// Makes the names in a folder durable.
+    /// Makes the entries of a directory durable.
     fn sync_dir(&self, path: &Path) -> io::Result<Synced>;
-    /// Keeps the folder for this process until the last clone of this disk is gone, by a lock on
-    /// the file `lock` in it. `WouldBlock`: another process has it.
+    /// Locks a directory for this process, using a lock on the file `lock` inside it. The lock is held until
+    /// the last clone of this disk is dropped.
+    ///
+    /// Fails with `WouldBlock` if another process holds the lock.
     fn lock(&self, folder: &Path) -> io::Result<()>;
-    /// Room on the medium that holds `path`. `None` if the file system reports no size, as ramfs and
-    /// many FUSE and network file systems do.
+    /// Returns the free and total space of the file system that contains `path`, or `None` if it does not
+    /// report a size. That is the case for ramfs and for many FUSE and network file systems.
     fn space(&self, path: &Path) -> io::Result<Option<Space>>;
 
-    /// Reads a small file whole, at most `limit` bytes.
+    /// Reads a whole file. Fails if it is larger than `limit` bytes.
     fn read_small(&self, path: &Path, limit: usize) -> io::Result<Vec<u8>> {
         let file = self.open_read(path)?;
         let len = usize::try_from(file.len()?).unwrap_or(usize::MAX);
         if len > limit {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("{}: {len} bytes, at most {limit} expected", path.display()),
+                format!("{}: the file has {len} bytes, but at most {limit} were expected", path.display()),
             ));
         }
         let mut bytes = vec![0; len];
@@ -122,16 +135,20 @@ pub trait Disk: Clone + Send + 'static {
         Ok(bytes)
     }
 
-    /// Replaces a small file atomically: temporary file, sync, rename, sync of the folder.
+    /// Atomically and durably creates or replaces a small file. A crash leaves either the old or the new
+    /// contents.
     fn replace(&self, path: &Path, bytes: &[u8]) -> io::Result<Synced> {
         let mut tmp = PathBuf::from(path).into_os_string();
         tmp.push(".tmp");
         let tmp = PathBuf::from(tmp);
+        // An interrupted earlier call may have left the temporary file.
         if self.exists(&tmp)? {
             self.remove(&tmp)?;
         }
         let mut file = self.create_new(&tmp)?;
         file.write_all_at(bytes, 0)?;
+        // Sync the contents before the rename, or a crash could leave an empty or partial file under the
+        // final name. The directory sync then makes the rename itself durable.
         let _contents = file.sync()?;
         drop(file);
         self.rename(&tmp, path)?;
@@ -139,35 +156,37 @@ pub trait Disk: Clone + Send + 'static {
     }
 }
 
-/// An open file. Positions are explicit: there is no cursor to disagree about.
+/// An open file. It has no cursor: every read and write takes an explicit offset.
 pub trait DiskFile: Send + 'static {
-    /// Length in bytes.
+    /// Returns the length in bytes.
     fn len(&self) -> io::Result<u64>;
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
-    /// Reads up to `buf.len()` bytes from `at`; fewer only at the end of the file.
+    /// Reads into `buf` from offset `at` and returns the number of bytes read. That is less than `buf.len()`
+    /// only at the end of the file.
     fn read_at(&self, buf: &mut [u8], at: u64) -> io::Result<usize>;
     /// Writes all of `bytes` at `at`, extending the file if needed.
     fn write_all_at(&mut self, bytes: &[u8], at: u64) -> io::Result<()>;
-    /// Cuts or extends (with zeros, without allocating) to `len`.
+    /// Truncates the file to `len`, or extends it with zeros without allocating space.
     fn set_len(&mut self, len: u64) -> io::Result<()>;
-    /// Reserves room up to `len` and makes the file that long, reading as zeros.
+    /// Allocates space and extends the file to `len` bytes. The new part reads as zeros.
     fn preallocate(&mut self, len: u64) -> io::Result<()>;
-    /// Gives reserved room behind `from` back; length and contents (zeros) stay. Only a hint.
+    /// Hints that the preallocated space after offset `from` can be freed. The length of the file does not
+    /// change, and that part still reads as zeros.
     fn release(&mut self, from: u64);
-    /// Its bytes will not be read again soon: they need not be cached. Only a hint.
+    /// Hints that a range will not be read again soon and can be dropped from the page cache.
     fn forget(&self, _at: u64, _len: u64) {}
-    /// Makes contents and length durable.
+    /// Makes the contents and the length of the file durable.
     fn sync(&mut self) -> io::Result<Synced>;
-    /// Evidence without a sync, for operators who chose so (`forceSync=no`): the proof
-    /// then states what they accepted, not what the medium promised.
+    /// Returns a [`Synced`] without syncing, for `forceSync=no`. With that setting the operator accepts that
+    /// a power failure can lose acknowledged writes.
     fn sync_waived(&mut self) -> Synced {
         Synced::by_disk()
     }
 }
 
-/// Is this "no room left": the medium's or the owner's quota?
+/// Returns whether the error means that the disk is full or a quota is exceeded.
 pub fn is_full(e: &io::Error) -> bool {
     matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

@@ -1,14 +1,15 @@
-//! Jute: ZooKeeper's serialization, bounded.
+//! Jute, ZooKeeper's serialization format, with limits on the memory that decoding can use.
 //!
 //! # Invariants
 //!
-//! * Every length is checked against what is left of the input before anything is
-//!   allocated, and long vectors are read to their end before room is made for them:
-//!   a malformed record never costs more than its own frame plus 64 KiB.
-//! * Null and empty stay distinct for buffers, strings and vectors (length -1 and 0).
-//! * Strings are written as Java writes them: characters beyond the basic plane as
-//!   two three-byte surrogates; they are read as Java reads them: malformed bytes,
-//!   those surrogates too, become U+FFFD.
+//! * Every length is checked against the remaining input before anything is allocated, and a long vector is
+//!   validated to its end before it is allocated. A malformed record therefore never uses more memory than
+//!   its own frame plus 64 KiB.
+//! * Null (length -1) and empty (length 0) remain distinct for buffers, strings and vectors.
+//! * Strings are written as ZooKeeper's Java code writes them: a character outside the Basic Multilingual
+//!   Plane becomes two surrogates of three bytes each.
+//! * Strings are read as that code reads them: malformed UTF-8, which includes those surrogates, becomes
+//!   U+FFFD.
 
 mod read;
 pub mod records;
@@ -19,24 +20,24 @@ pub use write::{Buffer, Sink, Writer};
 
 use std::fmt;
 
-/// Why bytes are no record.
+/// The reason why a record could not be decoded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JuteError {
-    /// The input ends inside a field.
+    /// The input ends in the middle of a field.
     End {
-        /// Bytes that the field needs.
+        /// Number of bytes that the field needs.
         want: usize,
-        /// Bytes that are left.
+        /// Number of bytes that remain.
         have: usize,
     },
     /// A length is negative (other than -1 for null) or larger than the rest of the input.
     Length(i32),
-    /// A field that may not be null is.
+    /// The named field is null, which is not allowed.
     Null(&'static str),
-    /// A field has a value that its record does not allow.
+    /// The named field has an invalid value.
     Value(&'static str, i64),
-    /// A string of this many bytes has malformed UTF-8 and is longer than
-    /// [`crate::limits::LOSSY_STRING`].
+    /// A string of this many bytes is malformed UTF-8, and is too long for the malformed bytes to be replaced
+    /// (see [`crate::limits::LOSSY_STRING`]).
     Text(usize),
 }
 
@@ -46,8 +47,8 @@ impl fmt::Display for JuteError {
             JuteError::End { want, have } => write!(f, "record ends early: {want} bytes needed, {have} left"),
             JuteError::Length(n) => write!(f, "unreasonable length {n}"),
             JuteError::Null(what) => write!(f, "{what} is null"),
-            JuteError::Value(what, n) => write!(f, "{what} has the impossible value {n}"),
-            JuteError::Text(n) => write!(f, "a string of {n} bytes is not UTF-8"),
+            JuteError::Value(what, n) => write!(f, "{what} has the invalid value {n}"),
+            JuteError::Text(n) => write!(f, "a string of {n} bytes is not valid UTF-8"),
         }
     }
 }
@@ -97,7 +98,7 @@ mod tests {
             r.i32()
         });
         assert_eq!(read, Err(JuteError::End { want: 4, have: 3 }));
-        assert_eq!(calls, 1000, "each element was looked at once: nothing was kept");
+        assert_eq!(calls, 1000, "only the validation pass ran");
         out.push(0);
         assert_eq!(Reader::new(&out).vector(|r| r.i32()), Ok(Some(vec![0; 1000])));
     }

@@ -1,8 +1,6 @@
-//! The bounded reader: a window over bytes that already are in memory.
+//! Decodes Jute fields from a byte slice.
 //!
-//! # Invariants
-//!
-//! * A failed read consumes nothing that matters: the record is abandoned.
+//! After a failed read the position of the reader is unspecified, and the caller should abandon the record.
 
 use super::JuteError;
 use crate::limits::{LOSSY_STRING, VECTOR_AT_ONCE};
@@ -20,22 +18,22 @@ impl<'a> Reader<'a> {
         Reader { rest: bytes }
     }
 
-    /// Bytes that are left.
+    /// Returns the number of unread bytes.
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// Is everything consumed?
+    /// Returns whether all bytes have been read.
     pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
-    /// What is left, unread.
+    /// Returns the unread bytes without consuming them.
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// Takes exactly `n` bytes.
+    /// Reads exactly `n` bytes.
     pub fn take(&mut self, n: usize) -> Result<&'a [u8], JuteError> {
         match self.rest.split_at_checked(n) {
             Some((head, tail)) => {
@@ -56,27 +54,28 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// One byte.
+    /// Reads one byte.
     pub fn u8(&mut self) -> Result<u8, JuteError> {
         self.array::<1>().map(|b| b[0])
     }
 
-    /// A boolean: any byte but 0 is true, as Java's `DataInput`.
+    /// Reads a boolean. Any nonzero byte is true, as in Java's `DataInput`.
     pub fn bool(&mut self) -> Result<bool, JuteError> {
         self.u8().map(|b| b != 0)
     }
 
-    /// A 32-bit integer.
+    /// Reads a big-endian 32-bit integer.
     pub fn i32(&mut self) -> Result<i32, JuteError> {
         self.array().map(i32::from_be_bytes)
     }
 
-    /// A 64-bit integer.
+    /// Reads a big-endian 64-bit integer.
     pub fn i64(&mut self) -> Result<i64, JuteError> {
         self.array().map(i64::from_be_bytes)
     }
 
-    /// A length: -1 is `None`; other negative lengths and lengths past the input are errors.
+    /// Reads a length or count, or `None` for -1. Fails if it is otherwise negative or exceeds the number of
+    /// unread bytes.
     fn length(&mut self) -> Result<Option<usize>, JuteError> {
         let n = self.i32()?;
         if n == -1 {
@@ -88,7 +87,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A byte buffer; `None` is null.
+    /// Reads a byte buffer, or `None` if it is null.
     pub fn buffer(&mut self) -> Result<Option<&'a [u8]>, JuteError> {
         match self.length()? {
             None => Ok(None),
@@ -96,8 +95,10 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A string; `None` is null. Malformed UTF-8 becomes U+FFFD, as in Java, up to
-    /// [`LOSSY_STRING`] bytes: the replacement may be three times as long.
+    /// Reads a string, or `None` if it is null.
+    ///
+    /// Malformed UTF-8 is replaced with U+FFFD, as in Java. The replacement can triple the size, so a
+    /// malformed string longer than [`LOSSY_STRING`] bytes is an error instead.
     pub fn string(&mut self) -> Result<Option<Cow<'a, str>>, JuteError> {
         let Some(bytes) = self.buffer()? else { return Ok(None) };
         match std::str::from_utf8(bytes) {
@@ -107,19 +108,22 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A string that may not be null; `what` names it in the error.
+    /// Reads a string that must not be null. `what` names the field in the error.
     pub fn required_string(&mut self, what: &'static str) -> Result<Cow<'a, str>, JuteError> {
         self.string()?.ok_or(JuteError::Null(what))
     }
 
-    /// A vector; `None` is null. Each element must consume at least one byte. One of more than
-    /// [`VECTOR_AT_ONCE`] elements is read to its end before room is made for it: `element` is
-    /// then called twice for each.
+    /// Reads a vector, or `None` if it is null. `element` must consume at least one byte per call.
+    ///
+    /// A vector of more than [`VECTOR_AT_ONCE`] elements is validated before it is allocated, so `element` is
+    /// then called twice for each element.
     pub fn vector<T>(
         &mut self,
         mut element: impl FnMut(&mut Reader<'a>) -> Result<T, JuteError>,
     ) -> Result<Option<Vec<T>>, JuteError> {
         let Some(n) = self.length()? else { return Ok(None) };
+        // An element can be much larger in memory than on the wire. Make sure that all elements are really
+        // there before allocating space for them.
         if n > VECTOR_AT_ONCE {
             let mut probe = self.clone();
             for _ in 0..n {
@@ -134,9 +138,11 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Text of malformed bytes as Java's `new String(bytes, UTF_8)`: as `String::from_utf8_lossy`,
-/// but each surrogate written as three bytes (characters beyond the basic plane, as Java's clients
-/// send them) becomes one U+FFFD, not three.
+/// Decodes malformed UTF-8 as Java's `new String(bytes, UTF_8)` does.
+///
+/// This differs from `String::from_utf8_lossy` in one case: a surrogate that is encoded as three bytes
+/// becomes one U+FFFD rather than three. Java clients send characters outside the Basic Multilingual Plane as
+/// pairs of such surrogates.
 #[cold]
 fn replaced(mut bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
@@ -145,6 +151,7 @@ fn replaced(mut bytes: &[u8]) -> String {
         let mut used = chunk.valid().len() + chunk.invalid().len();
         if !chunk.invalid().is_empty() {
             text.push(char::REPLACEMENT_CHARACTER);
+            // Consume a complete or truncated surrogate as one unit.
             used = match bytes.get(chunk.valid().len()..) {
                 Some([0xed, 0xa0..=0xbf, 0x80..=0xbf, ..]) => chunk.valid().len() + 3,
                 Some([0xed, 0xa0..=0xbf, ..]) => chunk.valid().len() + 2,

@@ -1,22 +1,23 @@
-//! Records that several formats share: ACL lists and the two stats.
+//! Jute records that several formats share: ACLs, `Stat` and `StatPersisted`.
 //!
-//! # Invariants
-//!
-//! * Field order is that of `zookeeper.jute`.
+//! The order of the fields is defined by ZooKeeper's `zookeeper.jute`.
 
 use std::borrow::Cow;
 
 use super::{JuteError, Reader, Sink, Writer};
 use crate::types::{Acl, Id, Stat, StatPersisted};
 
-/// Reads an ACL list; a null list is an empty one, a null scheme or id an empty string
-/// (both are refused later as INVALIDACL, as Java does).
+/// Reads an ACL. A null list is read as an empty list, and a null scheme or id as an empty string. ACL
+/// validation later rejects them with `InvalidACL`, as in ZooKeeper.
 pub fn read_acls(r: &mut Reader<'_>) -> Result<Vec<Acl>, JuteError> {
     read_entries(r, |scheme, id| Id { scheme, id: id.unwrap_or_default() })
 }
 
-/// Reads the ACL list of a client's request. An entry whose id is null names nobody and is INVALIDACL, whatever its
-/// scheme: it loses that, as some schemes take an empty id. `auth` needs no id.
+/// Reads the ACL in a client's request.
+///
+/// An entry with a null id must be rejected with `InvalidACL`. Some schemes accept an empty id, so the scheme
+/// of such an entry is cleared as well, which makes validation fail. The exception is the scheme `auth`,
+/// which does not need an id.
 pub fn read_requested_acls(r: &mut Reader<'_>) -> Result<Vec<Acl>, JuteError> {
     read_entries(r, |scheme, id| match id {
         Some(id) => Id { scheme, id },
@@ -38,7 +39,7 @@ fn read_entries(
     Ok(list.unwrap_or_default())
 }
 
-/// Writes an ACL list.
+/// Writes an ACL.
 pub fn write_acls<S: Sink + ?Sized>(w: &mut Writer<'_, S>, acls: &[Acl]) {
     w.vector(acls, |w, a| {
         w.i32(a.perms);
@@ -64,7 +65,8 @@ pub fn read_stat(r: &mut Reader<'_>) -> Result<Stat, JuteError> {
     })
 }
 
-/// Writes a `Stat`: 68 bytes in one piece, this is on the path of every read.
+/// Writes a `Stat`. Most replies to reads contain one, so its 68 bytes are assembled first and appended in
+/// one call.
 pub fn write_stat<S: Sink + ?Sized>(w: &mut Writer<'_, S>, s: &Stat) {
     let mut b = [0u8; 68];
     b[0..8].copy_from_slice(&s.czxid.to_be_bytes());
@@ -96,7 +98,8 @@ pub fn read_stat_persisted(r: &mut Reader<'_>) -> Result<StatPersisted, JuteErro
     })
 }
 
-/// The 60 bytes of a `StatPersisted` in a snapshot. (A digest takes them in another order.)
+/// Returns the 60 bytes of a `StatPersisted` as they appear in a snapshot. The node digest uses a different
+/// field order.
 pub fn stat_persisted_bytes(s: &StatPersisted) -> [u8; 60] {
     let mut b = [0u8; 60];
     b[0..8].copy_from_slice(&s.czxid.to_be_bytes());

@@ -1,14 +1,10 @@
-//! The writer: appends big-endian fields to a byte sink.
-//!
-//! # Invariants
-//!
-//! * What it writes, Java's `BinaryInputArchive` reads, and the other way round.
+//! Encodes Jute fields, in the big-endian format of Java's `BinaryOutputArchive` and `BinaryInputArchive`.
 
 use bytes::BytesMut;
 
-/// Where bytes go: a vector for frames, a checksumming file for snapshots.
+/// A destination for encoded bytes, such as the buffer for a frame.
 pub trait Sink {
-    /// Appends bytes. Sinks that can fail keep the first error and report it at the end.
+    /// Appends bytes. A sink that can fail must store the first error and report it when writing is finished.
     fn put(&mut self, bytes: &[u8]);
 }
 
@@ -26,9 +22,10 @@ impl Sink for BytesMut {
     }
 }
 
-/// A sink that keeps its bytes within reach: a length is written when what it counts is there.
+/// A sink whose contents can still be modified, so that a length prefix can be filled in after the data has
+/// been written.
 pub trait Buffer: Sink {
-    /// Everything so far.
+    /// Returns all bytes written so far.
     fn written(&mut self) -> &mut [u8];
 }
 
@@ -52,48 +49,48 @@ pub struct Writer<'a, S: Sink + ?Sized> {
 }
 
 impl<'a, S: Sink + ?Sized> Writer<'a, S> {
-    /// Appends to `out`.
+    /// Creates a writer that appends to `out`.
     pub fn new(out: &'a mut S) -> Writer<'a, S> {
         Writer { out }
     }
 
-    /// Raw bytes without a length.
+    /// Writes bytes without a length prefix.
     #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
         self.out.put(bytes);
     }
 
-    /// One byte.
+    /// Writes one byte.
     #[inline]
     pub fn u8(&mut self, v: u8) {
         self.out.put(&[v]);
     }
 
-    /// A boolean.
+    /// Writes a boolean.
     #[inline]
     pub fn bool(&mut self, v: bool) {
         self.u8(u8::from(v));
     }
 
-    /// A 32-bit integer.
+    /// Writes a big-endian 32-bit integer.
     #[inline]
     pub fn i32(&mut self, v: i32) {
         self.out.put(&v.to_be_bytes());
     }
 
-    /// A 64-bit integer.
+    /// Writes a big-endian 64-bit integer.
     #[inline]
     pub fn i64(&mut self, v: i64) {
         self.out.put(&v.to_be_bytes());
     }
 
-    /// A length or count. Everything we write is far below 2^31 (frames and files are bounded).
+    /// Writes a length or count. The size limits on frames and records keep all real values far below 2^31.
     #[inline]
     pub fn length(&mut self, n: usize) {
         self.i32(i32::try_from(n).unwrap_or(i32::MAX));
     }
 
-    /// A byte buffer, `None` is null.
+    /// Writes a byte buffer, or null for `None`.
     #[inline]
     pub fn buffer(&mut self, v: Option<&[u8]>) {
         match v {
@@ -105,11 +102,13 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
         }
     }
 
-    /// A string, `None` is null.
+    /// Writes a string, or null for `None`.
     #[inline]
     pub fn string(&mut self, v: Option<&str>) {
         match v {
             None => self.i32(-1),
+            // In UTF-8, only characters outside the Basic Multilingual Plane start with a byte of 0xf0 or
+            // above. Without them, Jute's encoding is plain UTF-8.
             Some(s) if s.bytes().all(|b| b < 0xf0) => {
                 self.length(s.len());
                 self.out.put(s.as_bytes());
@@ -118,7 +117,8 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
         }
     }
 
-    /// Characters beyond the basic plane take six bytes, as Java's jute writes them.
+    /// Writes a string in which each character outside the Basic Multilingual Plane becomes two three-byte
+    /// surrogates, as in Java's Jute.
     #[cold]
     fn surrogates(&mut self, s: &str) {
         let mut bytes = Vec::with_capacity(s.len() * 3 / 2);
@@ -140,7 +140,7 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
         self.out.put(&bytes);
     }
 
-    /// A vector of records.
+    /// Writes a vector: the number of items, followed by each item as written by `element`.
     pub fn vector<T>(&mut self, items: &[T], mut element: impl FnMut(&mut Writer<'a, S>, &T)) {
         self.length(items.len());
         for item in items {
@@ -150,7 +150,7 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
 }
 
 impl<S: Buffer + ?Sized> Writer<'_, S> {
-    /// A buffer that `body` writes.
+    /// Writes a length-prefixed buffer whose contents `body` produces. The length is filled in afterwards.
     #[inline]
     pub fn framed(&mut self, body: impl FnOnce(&mut S)) {
         let start = self.out.written().len() + 4;

@@ -1,28 +1,29 @@
-//! The first frame of a connection and its answer: no headers.
+//! The connect handshake: the first frame that a client sends, and the server's response. Neither has a
+//! request or reply header.
 //!
-//! # Invariants
-//!
-//! * The read-only byte is answered if, and only if, the client sent one (3.3 and older do not).
+//! The response contains the read-only flag only if the request did. Clients from ZooKeeper 3.3 and older do
+//! not send it.
 
 use super::reply::FrameBuilder;
 use crate::jute::{JuteError, Reader, Writer};
 use crate::limits::PASSWORD_LENGTH;
 use crate::types::SessionId;
 
-/// `ConnectRequest`. Printed without the password.
+/// ZooKeeper's `ConnectRequest`. The `Debug` output omits the password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConnectRequest {
-    /// Always 0 so far.
+    /// Always 0 in existing clients.
     pub protocol_version: i32,
-    /// Largest zxid that the client has seen; a server behind it must not take the client.
+    /// The highest zxid that the client has seen. A server that has not reached it must refuse the
+    /// connection.
     pub last_zxid_seen: i64,
-    /// Wanted session time-out, ms.
+    /// The requested session timeout in milliseconds.
     pub timeout: i32,
-    /// Session to renew, 0 for a new one.
+    /// The session to resume, or 0 to create a new one.
     pub session_id: i64,
-    /// Password of the session to renew.
+    /// The password of the session to resume.
     pub password: Vec<u8>,
-    /// May the session be served read-only? `None`: the client is older than 3.4.
+    /// Whether the client accepts a read-only server. It is `None` for clients older than 3.4.
     pub read_only: Option<bool>,
 }
 
@@ -38,7 +39,7 @@ impl std::fmt::Debug for ConnectRequest {
 }
 
 impl ConnectRequest {
-    /// Decodes the frame's body.
+    /// Decodes the body of a frame.
     pub fn decode(body: &[u8]) -> Result<ConnectRequest, JuteError> {
         let mut r = Reader::new(body);
         let protocol_version = r.i32()?;
@@ -50,7 +51,7 @@ impl ConnectRequest {
         Ok(ConnectRequest { protocol_version, last_zxid_seen, timeout, session_id, password, read_only })
     }
 
-    /// Appends the whole frame (clients).
+    /// Appends the request as a complete frame. Used by clients.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let frame = FrameBuilder::begin(out);
         let mut w = Writer::new(out);
@@ -66,15 +67,15 @@ impl ConnectRequest {
     }
 }
 
-/// `ConnectResponse`. Printed without the password.
+/// ZooKeeper's `ConnectResponse`. The `Debug` output omits the password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConnectResponse {
-    /// Negotiated time-out, ms; 0 with session id 0: refused.
+    /// The negotiated session timeout in milliseconds, or 0 if the session was refused.
     pub timeout: i32,
-    /// The session, 0: refused, connect again with a new one.
+    /// The session id, or 0 if the session was refused and the client has to create a new one.
     pub session_id: i64,
     pub password: [u8; PASSWORD_LENGTH],
-    /// Is this server read-only? `None` leaves the byte out.
+    /// Whether this server is read-only. If it is `None`, the flag is omitted from the frame.
     pub read_only: Option<bool>,
 }
 
@@ -89,15 +90,16 @@ impl std::fmt::Debug for ConnectResponse {
 }
 
 impl ConnectResponse {
-    /// The answer to a session that cannot be renewed.
+    /// Creates the response for a session that cannot be resumed.
     pub fn refused(read_only: Option<bool>) -> ConnectResponse {
         ConnectResponse { timeout: 0, session_id: 0, password: [0; PASSWORD_LENGTH], read_only }
     }
 
-    /// Appends the whole frame.
+    /// Appends the response as a complete frame.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let frame = FrameBuilder::begin(out);
         let mut w = Writer::new(out);
+        // The first field is the protocol version.
         w.i32(0);
         w.i32(self.timeout);
         w.i64(self.session_id);
@@ -108,9 +110,10 @@ impl ConnectResponse {
         frame.finish(out);
     }
 
-    /// Decodes a frame's body (clients).
+    /// Decodes the body of a frame. Used by clients.
     pub fn decode(body: &[u8]) -> Result<ConnectResponse, JuteError> {
         let mut r = Reader::new(body);
+        // Skip the protocol version.
         r.i32()?;
         let timeout = r.i32()?;
         let session_id = r.i64()?;

@@ -1,8 +1,8 @@
-//! Replacements for the error codes that older clients do not know (`compatibleErrorCodes`).
+//! Replacements for error codes that older clients do not know (`compatibleErrorCodes`).
 //!
-//! Java clients throw `NullPointerException` for an unknown code, and kazoo's connection thread dies. A replacement
-//! must be known to ZooKeeper 3.4 and kazoo 2.8, and must not suggest something that is not true: recipes act on
-//! `NoNode`, `NodeExists` and `BadVersion`, and YARN takes `NoAuth` to mean that it has been fenced.
+//! On an unknown code, Java clients throw a `NullPointerException` and kazoo's connection thread dies. A
+//! replacement must be known to ZooKeeper 3.4 and kazoo 2.8. It also must not mislead the client: recipes act
+//! on `NoNode`, `NodeExists` and `BadVersion`, and YARN interprets `NoAuth` to mean that it has been fenced.
 
 use crate::error::Code;
 
@@ -12,33 +12,37 @@ pub enum ErrorCodes {
     /// The codes of ZooKeeper 3.9.
     #[default]
     Current,
-    /// Only codes that every client able to send the request knows.
+    /// Only codes that are known to every client that can send the request.
     Compatible,
 }
 
 impl ErrorCodes {
-    /// The code to send in place of `code`.
+    /// Returns the code to send in place of `code`.
     pub fn translate(self, code: Code) -> Code {
         if self == ErrorCodes::Current {
             return code;
         }
         match code {
-            // Retrying does not help here, and no client retries `BadArguments`. `OperationTimeout` would be retried,
-            // and when the retries run out Curator reports a suspended connection, which gives up leadership.
+            // Retrying does not help with these errors, and no client retries `BadArguments`.
+            // `OperationTimeout` would be a bad choice: Curator retries it and then reports a suspended
+            // connection, which makes its leader recipes give up leadership.
             Code::QuotaExceeded | Code::EphemeralOnLocalSession => Code::BadArguments,
-            // Overload passes. Curator, kazoo and Hadoop's elector retry this code on the same session.
+            // Overload is temporary. Curator, kazoo and Hadoop's elector retry `OperationTimeout` on the same
+            // session.
             Code::ThrottledOp => Code::OperationTimeout,
             Code::SessionClosedRequireSaslAuth => Code::AuthFailed,
             Code::ReconfigDisabled => Code::Unimplemented,
             Code::UnknownSession => Code::SessionExpired,
-            // `NoWatcher`, `NewConfigNoQuorum` and `ReconfigInProgress` are newer than 3.4 as well, but so are the
-            // requests that they answer.
+            // `NoWatcher`, `NewConfigNoQuorum` and `ReconfigInProgress` are also newer than 3.4, but they
+            // only occur in replies to requests that a 3.4 client cannot send.
             other => other,
         }
     }
 
-    /// The reason for refusing a watch beyond `limit.<name>.watches`. Unlike overload this does not pass by itself, so
-    /// it must not be translated to a code that clients retry.
+    /// Returns the code for refusing a watch that would exceed `limit.<name>.watches`.
+    ///
+    /// Unlike overload, this condition does not clear by itself, so the code must not be translated to one
+    /// that clients retry.
     pub fn too_many_watches(self) -> Code {
         match self {
             ErrorCodes::Current => Code::ThrottledOp,

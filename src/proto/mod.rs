@@ -1,9 +1,8 @@
-//! The client protocol: connect, requests, replies, events, op codes, framing.
+//! The wire format of ZooKeeper's client protocol: the connect handshake, requests, replies and watch events.
 //!
-//! # Invariants
-//!
-//! * Requests borrow from their frame; nothing is copied to be understood.
-//! * A reply is appended to the connection's outgoing bytes as one complete frame.
+//! Each message is a *frame*: a 4-byte length followed by a body in Jute encoding. Decoded requests borrow
+//! their paths and data from the frame instead of copying them. A reply is appended to the connection's
+//! output buffer as one complete frame.
 
 mod connect;
 mod error_codes;
@@ -22,14 +21,14 @@ pub use op::OpCode;
 pub use reply::{EventKind, FrameBuilder, ReplyHeader, WatcherEvent, error_reply, event_frame};
 pub use request::{AddWatchMode, CreateKind, Proof, Request, RequestHeader, SetWatches, WatcherType};
 
-/// Special xids (`ClientCnxn`).
+/// Reserved xids (ZooKeeper's `ClientCnxn`).
 pub mod xid {
     /// A watch notification.
     pub const NOTIFICATION: i32 = -1;
-    /// Ping and its reply.
+    /// A ping and its reply.
     pub const PING: i32 = -2;
     /// An auth packet and its reply.
     pub const AUTH: i32 = -4;
-    /// setWatches and its reply.
+    /// A `setWatches` request and its reply.
     pub const SET_WATCHES: i32 = -8;
 }

@@ -1,10 +1,10 @@
-//! Multi: framing of parts in requests and replies.
+//! The framing of multi requests and their replies.
 //!
-//! # Invariants
+//! A multi is a sequence of *parts*, each preceded by a [`MultiHeader`]. It ends with a header that has
+//! `done` set and type -1, and any bytes after that are ignored.
 //!
-//! * A list of parts ends with a header of type -1, done; everything behind is ignored.
-//! * Parts of either kind (writes, reads) decode; whether they may stand together is
-//!   decided at admission.
+//! Both write and read operations are decoded here. Whether they may be combined in one multi is checked
+//! later, when the request is admitted.
 
 use super::op::OpCode;
 use super::request::{CreateKind, Request};
@@ -12,41 +12,40 @@ use crate::jute::{JuteError, Reader, Sink, Writer};
 use crate::limits::{MULTI_AT_ONCE, MULTI_OPS};
 use crate::types::CreateMode;
 
-/// Type of the end marker and of error results.
+/// The type in the header of the end marker and of an error result.
 pub const MULTI_END: i32 = -1;
 
-/// Bytes of a part of usual size, header included: a path of some length and some data.
+/// Estimated size of a typical part including its header, used to size the vector of parts.
 const USUAL_PART: usize = 128;
 
-/// One part of a multi request. An op code that no multi knows is kept as a number:
-/// the whole request is then refused.
+/// One part of a multi request.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MultiOp<'a> {
-    /// Type as sent; of a create, the type that its flags ask for.
+    /// The op code that the client sent. For a create, it is adjusted to match the create flags.
     pub op: OpCode,
-    /// The part's record.
+    /// The decoded operation.
     pub request: Request<'a>,
 }
 
-/// `MultiHeader`.
+/// ZooKeeper's `MultiHeader`, which precedes each part of a request or reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MultiHeader {
-    /// Op code, -1 for error results and for the end.
+    /// The op code, or -1 for an error result and for the end marker.
     pub kind: i32,
-    /// Is this the end?
+    /// Whether this header is the end marker.
     pub done: bool,
     /// Error code.
     pub err: i32,
 }
 
 impl MultiHeader {
-    /// Reads one.
+    /// Reads a header.
     pub fn decode(r: &mut Reader<'_>) -> Result<MultiHeader, JuteError> {
         Ok(MultiHeader { kind: r.i32()?, done: r.bool()?, err: r.i32()? })
     }
 }
 
-/// A place among the parts of a multi's record, for those who read them one by one and may pause in between.
+/// A position in an encoded multi. It lets the caller decode the parts one at a time and pause in between.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MultiCursor {
     offset: usize,
@@ -54,7 +53,7 @@ pub struct MultiCursor {
 }
 
 impl MultiCursor {
-    /// The next part, `None` at the end marker. An error is one of the whole request.
+    /// Decodes the next part, or returns `None` at the end marker. An error invalidates the whole request.
     pub fn next<'a>(&mut self, record: &'a [u8]) -> Result<Option<MultiOp<'a>>, JuteError> {
         let mut r = Reader::new(&record[self.offset..]);
         let Some(part) = read_part(&mut r)? else { return Ok(None) };
@@ -66,17 +65,17 @@ impl MultiCursor {
         Ok(Some(part))
     }
 
-    /// Does the end marker come next?
+    /// Returns whether the end marker comes next.
     pub fn is_at_end(&self, record: &[u8]) -> bool {
         MultiHeader::decode(&mut Reader::new(&record[self.offset..])).is_ok_and(|header| header.done)
     }
 
-    /// Parts that were read.
+    /// Returns the number of parts read so far.
     pub fn count(&self) -> usize {
         self.count
     }
 
-    /// Shows `visit` each part of a record, and keeps none; how many there are.
+    /// Calls `visit` for each part of `record` without collecting the parts, and returns their number.
     pub fn each<'a>(record: &'a [u8], mut visit: impl FnMut(MultiOp<'a>)) -> Result<usize, JuteError> {
         let mut cursor = MultiCursor::default();
         while let Some(part) = cursor.next(record)? {
@@ -86,12 +85,14 @@ impl MultiCursor {
     }
 }
 
-/// Reads parts up to the end marker. Op codes outside Java's `MultiOperationRecord`
-/// list are an error of the whole request. A long list is read to its end before room is
-/// made for it.
+/// Decodes all parts up to the end marker.
+///
+/// An op code that ZooKeeper's `MultiOperationRecord` does not support makes the whole request fail. A large
+/// multi is validated to its end before memory is allocated for its parts.
 pub fn read_multi<'a>(r: &mut Reader<'a>) -> Result<Vec<MultiOp<'a>>, JuteError> {
     let count = if r.remaining() > MULTI_AT_ONCE { MultiCursor::each(r.rest(), drop)? } else { 0 };
-    // A part of usual size takes about so many bytes; a wrong guess costs a second allocation.
+    // For a small multi, estimate the number of parts instead of counting them. A low estimate only costs a
+    // reallocation.
     let room = if count > 0 { count } else { r.remaining() / USUAL_PART + 1 };
     let mut ops = Vec::with_capacity(room);
     while let Some(part) = read_part(r)? {
@@ -100,7 +101,7 @@ pub fn read_multi<'a>(r: &mut Reader<'a>) -> Result<Vec<MultiOp<'a>>, JuteError>
     Ok(ops)
 }
 
-/// The next part, `None` at the end marker.
+/// Decodes the next part, or returns `None` at the end marker.
 fn read_part<'a>(r: &mut Reader<'a>) -> Result<Option<MultiOp<'a>>, JuteError> {
     let header = MultiHeader::decode(r)?;
     if header.done {
@@ -121,8 +122,10 @@ fn read_part<'a>(r: &mut Reader<'a>) -> Result<Option<MultiOp<'a>>, JuteError> {
     }
 }
 
-/// What a create part makes: in a multi the flags decide, not the type, and flags that do not
-/// fit make the whole multi undecodable (Java's `Op.create`, `CreateOptions`).
+/// Determines the kind of node that a create inside a multi makes.
+///
+/// Inside a multi, the create flags take precedence over the op code, and unsuitable flags make the whole
+/// request undecodable. This matches ZooKeeper's `Op.create` and `CreateOptions`.
 fn part_kind(kind: CreateKind, flags: i32, mut record: Reader<'_>) -> Result<CreateKind, JuteError> {
     let mode = CreateMode::from_flags(flags);
     if let CreateKind::Ttl(ttl) = kind {
@@ -132,6 +135,8 @@ fn part_kind(kind: CreateKind, flags: i32, mut record: Reader<'_>) -> Result<Cre
             _ => CreateKind::Create,
         });
     }
+    // The decoded request cannot distinguish a null ACL from an empty one, so skip the path and the data and
+    // inspect the ACL's count directly.
     record.string()?;
     record.buffer()?;
     if record.i32()? == -1 {
@@ -144,6 +149,7 @@ fn part_kind(kind: CreateKind, flags: i32, mut record: Reader<'_>) -> Result<Cre
     }
 }
 
+/// Returns whether `op` may be part of a multi.
 fn allowed(op: OpCode) -> bool {
     use OpCode::*;
     matches!(
@@ -152,10 +158,10 @@ fn allowed(op: OpCode) -> bool {
     )
 }
 
-/// Appends a part header or result header.
+/// Appends the header of a request part or of a result.
 #[inline]
 pub fn write_multi_header<S: Sink + ?Sized>(out: &mut S, kind: i32, err: i32) {
-    let mut b = [0u8; 9]; // type, no end, error
+    let mut b = [0u8; 9]; // type (4 bytes), done = false (1 byte), error (4 bytes)
     b[0..4].copy_from_slice(&kind.to_be_bytes());
     b[5..9].copy_from_slice(&err.to_be_bytes());
     out.put(&b);
@@ -169,7 +175,7 @@ pub fn write_multi_end<S: Sink + ?Sized>(out: &mut S) {
     w.i32(-1);
 }
 
-/// Appends a whole list of parts (clients).
+/// Appends all parts of a multi request and the end marker. Used by clients.
 pub fn write_multi(out: &mut Vec<u8>, ops: &[MultiOp<'_>]) {
     for part in ops {
         let kind = match &part.request {
@@ -224,7 +230,7 @@ mod tests {
             (Ttl(5), 5, Some(OpCode::CreateTtl)),
             (Ttl(5), 4, Some(OpCode::CreateContainer)),
             (Ttl(5), 1, Some(OpCode::Create)),
-            (Ttl(5), 9, Some(OpCode::Create)), // refused later, by itself
+            (Ttl(5), 9, Some(OpCode::Create)), // decodes, but this part is rejected later
             (Create, 5, None),
             (Create2, 7, None),
             (Container, -1, None),
@@ -232,6 +238,6 @@ mod tests {
             assert_eq!(part(kind, kind.op(), flags, Some(())).ok(), made, "{kind:?} {flags}");
         }
         assert!(part(Create, OpCode::Create, 0, None).is_err(), "a null ACL");
-        assert!(part(Ttl(5), OpCode::CreateTtl, 5, None).is_ok(), "refused later, by itself");
+        assert!(part(Ttl(5), OpCode::CreateTtl, 5, None).is_ok(), "decodes, but this part is rejected later");
     }
 }

@@ -1,11 +1,9 @@
-//! Op codes (`ZooDefs.OpCode`).
+//! The op codes of the client protocol (ZooKeeper's `ZooDefs.OpCode`).
 //!
-//! # Invariants
-//!
-//! * Only codes that a client may send decode here; the server's own
-//!   (createSession, closeSession from expiry, error) are made, not decoded.
+//! The type of an error transaction (-1) is not an op code here. `CreateSession` is one, but only the server
+//! generates it: decoding a client's request with that op code fails.
 
-/// What a client asks.
+/// The type of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, PartialOrd, Ord)]
 #[repr(i32)]
 pub enum OpCode {
@@ -78,7 +76,7 @@ impl OpCode {
         OpCode::CloseSession,
     ];
 
-    /// The op code of a number.
+    /// Returns the op code with the given number, or `None` if the number is unknown.
     pub fn from_number(n: i32) -> Option<OpCode> {
         use OpCode::*;
         Some(match n {
@@ -117,13 +115,13 @@ impl OpCode {
         })
     }
 
-    /// The number on the wire.
+    /// Returns the number that represents this op code on the wire.
     pub const fn number(self) -> i32 {
         self as i32
     }
 
-    /// Does it go through the log (or, for sync, through the leader)? Everything else is
-    /// answered from the tree where the connection lives.
+    /// Returns whether the request has to be ordered by the leader, which is true for writes, session changes
+    /// and `sync`. All other requests are answered by the server that the client is connected to.
     pub fn is_ordered(self) -> bool {
         use OpCode::*;
         matches!(
@@ -145,7 +143,7 @@ impl OpCode {
         )
     }
 
-    /// Short name as `cons` and audit print it (`Request.op2String`).
+    /// Returns the short name that `cons` and the audit log print (`Request.op2String`).
     pub fn name(self) -> &'static str {
         use OpCode::*;
         match self {

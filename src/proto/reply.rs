@@ -1,30 +1,28 @@
-//! Frames that the server sends: replies and watch events.
+//! Encodes the frames that the server sends: replies and watch events.
 //!
-//! # Invariants
-//!
-//! * The length in front of a frame is patched in when its body is complete: a frame
-//!   is either whole in the buffer or not there.
+//! A frame is written directly into the output buffer, and its length prefix is filled in once the body is
+//! complete. A frame that has been started must be either finished or abandoned before the buffer is sent.
 
 use crate::error::Code;
 use crate::jute::{JuteError, Reader, Writer};
 use crate::types::Zxid;
 
-/// Remembers where a frame starts until its length is known.
+/// A frame in progress. It remembers the position of the length prefix until the length is known.
 #[derive(Debug)]
-#[must_use = "a frame that is begun must be finished"]
+#[must_use = "a frame that has been started must be finished or abandoned"]
 pub struct FrameBuilder {
     start: usize,
 }
 
 impl FrameBuilder {
-    /// Reserves the length field.
+    /// Starts a frame by reserving space for its length prefix.
     pub fn begin(out: &mut Vec<u8>) -> FrameBuilder {
         let start = out.len();
         out.extend_from_slice(&[0; 4]);
         FrameBuilder { start }
     }
 
-    /// Begins a reply: length and header. The error code can be patched by [`FrameBuilder::set_header`].
+    /// Starts a reply by reserving space for the length prefix and writing `header`.
     pub fn reply(out: &mut Vec<u8>, header: ReplyHeader) -> FrameBuilder {
         let mut b = [0u8; 20];
         b[4..8].copy_from_slice(&header.xid.to_be_bytes());
@@ -35,12 +33,13 @@ impl FrameBuilder {
         FrameBuilder { start }
     }
 
-    /// Patches the length. Returns the frame's size, length field included.
+    /// Fills in the length prefix. Returns the size of the frame, including the prefix.
     pub fn finish(self, out: &mut [u8]) -> usize {
         self.finish_before(out, 0)
     }
 
-    /// As [`FrameBuilder::finish`], where `rest` bytes of the frame follow from elsewhere.
+    /// Like [`FrameBuilder::finish`], for a frame whose last `rest` bytes are not in `out` and will be sent
+    /// separately.
     pub fn finish_before(self, out: &mut [u8], rest: usize) -> usize {
         let len = out.len() - self.start - 4 + rest;
         let n = u32::try_from(len).unwrap_or(u32::MAX).to_be_bytes();
@@ -48,31 +47,32 @@ impl FrameBuilder {
         len + 4
     }
 
-    /// Takes the frame back, as if it had never begun.
+    /// Removes the unfinished frame from `out`.
     pub fn abandon(self, out: &mut Vec<u8>) {
         out.truncate(self.start);
     }
 }
 
-/// `ReplyHeader`.
+/// ZooKeeper's `ReplyHeader`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplyHeader {
     /// The request's xid.
     pub xid: i32,
-    /// Last zxid processed by the answering server.
+    /// The last zxid that the replying server has processed.
     pub zxid: Zxid,
-    /// `Code` number.
+    /// The numeric error code (see [`Code`]), or 0 on success.
     pub err: i32,
 }
 
 impl ReplyHeader {
-    /// Reads the header of a frame's body (clients).
+    /// Reads the header at the start of a frame's body. Used by clients.
     pub fn decode(r: &mut Reader<'_>) -> Result<ReplyHeader, JuteError> {
         Ok(ReplyHeader { xid: r.i32()?, zxid: Zxid(r.i64()?), err: r.i32()? })
     }
 }
 
-/// Appends a reply without a body: every error, and the successes that carry nothing.
+/// Appends a reply that has no body. This is used for all errors, and for successful operations that return
+/// nothing.
 pub fn error_reply(out: &mut Vec<u8>, xid: i32, zxid: Zxid, code: Code) {
     FrameBuilder::reply(out, ReplyHeader { xid, zxid, err: code.number() }).finish(out);
 }
@@ -85,31 +85,34 @@ pub enum EventKind {
     Created = 1,
     /// A znode was deleted.
     Deleted = 2,
-    /// Its data was set.
+    /// The data of a znode was set.
     DataChanged = 3,
     /// A child was created or deleted.
     ChildrenChanged = 4,
 }
 
-/// `WatcherEvent`, as clients decode it.
+/// ZooKeeper's `WatcherEvent`, as a client decodes it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatcherEvent {
-    /// Event type number.
+    /// The numeric event type (see [`EventKind`]).
     pub kind: i32,
-    /// Keeper state number; servers always send 3, SyncConnected.
+    /// The numeric `KeeperState`. Servers always send 3 (`SyncConnected`).
     pub state: i32,
-    /// The znode.
+    /// The path of the znode.
     pub path: String,
 }
 
 impl WatcherEvent {
-    /// Reads the body of a notification (clients).
+    /// Reads the body of a notification. Used by clients.
     pub fn decode(r: &mut Reader<'_>) -> Result<WatcherEvent, JuteError> {
         Ok(WatcherEvent { kind: r.i32()?, state: r.i32()?, path: r.required_string("path")?.into_owned() })
     }
 }
 
-/// Appends a notification. `zxid` is the transaction's (3.9), -1 for events made by setWatches.
+/// Appends a watch notification.
+///
+/// As in ZooKeeper 3.9, `zxid` is that of the transaction that triggered the watch, or -1 for an event that
+/// `setWatches` generates.
 pub fn event_frame(out: &mut Vec<u8>, zxid: Zxid, kind: EventKind, path: &str) {
     const SYNC_CONNECTED: i32 = 3;
     let frame = FrameBuilder::reply(out, ReplyHeader { xid: super::xid::NOTIFICATION, zxid, err: 0 });

@@ -1,10 +1,7 @@
-//! Requests as clients send them, borrowed from their frame.
+//! Client requests, decoded so that they borrow from their frame.
 //!
-//! # Invariants
-//!
-//! * Bytes behind a complete record are ignored, as in Java.
-//! * What cannot be decoded is a [`JuteError`]: the reply is MARSHALLINGERROR and
-//!   the connection stays.
+//! As in ZooKeeper, bytes after a complete record are ignored. A request that cannot be decoded yields a
+//! [`JuteError`]; the server then replies with `MarshallingError` and keeps the connection open.
 
 use super::multi::{MultiOp, read_multi};
 use super::op::OpCode;
@@ -13,12 +10,12 @@ use crate::jute::{JuteError, Reader, Writer};
 use crate::types::Acl;
 use std::borrow::Cow;
 
-/// `RequestHeader`.
+/// ZooKeeper's `RequestHeader`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RequestHeader {
-    /// The client's number of the request.
+    /// The id that the client assigned to the request. The reply carries the same id.
     pub xid: i32,
-    /// Op code number, known or not.
+    /// The numeric op code, which may be unknown.
     pub op: i32,
 }
 
@@ -28,7 +25,8 @@ impl RequestHeader {
         Ok(RequestHeader { xid: r.i32()?, op: r.i32()? })
     }
 
-    /// The header of a frame's body, and the record behind it.
+    /// Splits a frame's body into the header and the record after it. Returns `None` if the body is too
+    /// short.
     pub fn split(body: &[u8]) -> Option<(RequestHeader, &[u8])> {
         let mut r = Reader::new(body);
         let header = RequestHeader::decode(&mut r).ok()?;
@@ -36,21 +34,21 @@ impl RequestHeader {
     }
 }
 
-/// Which create a request is: decides the transaction and the reply's shape.
+/// The variant of a create request, which determines the transaction type and the contents of the reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CreateKind {
-    /// Op 1: the reply is the path.
+    /// Op code 1. The reply contains the path.
     Create,
-    /// Op 15: path and stat.
+    /// Op code 15. The reply contains the path and the stat.
     Create2,
-    /// Op 19: path and stat.
+    /// Op code 19. The reply contains the path and the stat.
     Container,
-    /// Op 21 with its TTL in ms: path and stat.
+    /// Op code 21, with the TTL in milliseconds. The reply contains the path and the stat.
     Ttl(i64),
 }
 
 impl CreateKind {
-    /// The op code of this create.
+    /// Returns the op code of this variant.
     pub fn op(self) -> OpCode {
         match self {
             CreateKind::Create => OpCode::Create,
@@ -61,32 +59,34 @@ impl CreateKind {
     }
 }
 
-/// Modes of addWatch (`AddWatchMode`).
+/// The modes of `addWatch` (ZooKeeper's `AddWatchMode`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AddWatchMode {
-    /// 0: stays, on the path.
+    /// A watch on one path that remains set after it fires (mode 0).
     Persistent,
-    /// 1: stays, on the path and everything below.
+    /// A watch on a path and all its descendants that remains set after it fires (mode 1).
     PersistentRecursive,
 }
 
-/// Types of checkWatches and removeWatches (`Watcher.WatcherType`).
+/// The kinds of watches that `checkWatches` and `removeWatches` can select (ZooKeeper's
+/// `Watcher.WatcherType`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WatcherType {
-    /// 1
+    /// One-shot child watches (type 1).
     Children,
-    /// 2
+    /// One-shot data and existence watches (type 2).
     Data,
-    /// 3
+    /// Watches of any kind (type 3).
     Any,
-    /// 4
+    /// Persistent watches (type 4).
     Persistent,
-    /// 5
+    /// Persistent recursive watches (type 5).
     PersistentRecursive,
 }
 
 impl WatcherType {
-    /// Decodes the type field; `None` is MARSHALLINGERROR.
+    /// Returns the watcher type with the given number, or `None` if it is unknown. Such a request fails with
+    /// `MarshallingError`.
     pub fn from_number(n: i32) -> Option<WatcherType> {
         Some(match n {
             1 => WatcherType::Children,
@@ -137,7 +137,7 @@ pub enum Request<'a> {
         acl: Vec<Acl>,
         version: i32,
     },
-    /// `with_stat`: getChildren2.
+    /// `getChildren`, or `getChildren2` if `with_stat` is set.
     GetChildren {
         path: Cow<'a, str>,
         watch: bool,
@@ -170,9 +170,10 @@ pub enum Request<'a> {
         path: Cow<'a, str>,
         mode: AddWatchMode,
     },
-    /// Both forms; the older one has no persistent lists.
+    /// `setWatches` or `setWatches2`. Only the latter has lists of persistent watches.
     SetWatches(SetWatches<'a>),
-    /// A null prefix is an empty one: all of the session's.
+    /// Lists the session's ephemerals under a prefix. A null prefix is read as an empty one, which matches
+    /// all of them.
     GetEphemerals {
         prefix: Cow<'a, str>,
     },
@@ -191,7 +192,8 @@ pub enum Request<'a> {
     },
 }
 
-/// What a client proves itself with: a password, a token. Printed as its length alone.
+/// A secret with which a client authenticates, such as a password or a SASL token. The `Debug` output shows
+/// only its length.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Proof<'a>(pub &'a [u8]);
 
@@ -201,14 +203,16 @@ impl std::fmt::Debug for Proof<'_> {
     }
 }
 
-/// The lists of setWatches and setWatches2, in the order in which they are processed.
+/// The watches that a reconnecting client restores with `setWatches` or `setWatches2`. The lists are
+/// processed in the order of the fields.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SetWatches<'a> {
-    /// Last zxid that the client saw: younger changes are told at once.
+    /// The last zxid that the client has seen. A one-shot watch fires immediately if its node has changed
+    /// since then.
     pub relative_zxid: i64,
-    /// One-shot data watches of nodes that existed.
+    /// One-shot data watches on nodes that existed.
     pub data: Vec<Cow<'a, str>>,
-    /// One-shot watches of nodes that did not exist.
+    /// One-shot watches on nodes that did not exist.
     pub exist: Vec<Cow<'a, str>>,
     /// One-shot child watches.
     pub child: Vec<Cow<'a, str>>,
@@ -219,7 +223,7 @@ pub struct SetWatches<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// The request in a record that nothing follows; `None` if it is malformed.
+    /// Decodes a request from the bytes after its header. Returns `None` if it is malformed.
     pub fn of_record(op: OpCode, record: &'a [u8]) -> Option<Request<'a>> {
         Request::decode(op, &mut Reader::new(record)).ok()
     }
@@ -264,6 +268,7 @@ impl<'a> Request<'a> {
             OpCode::GetEphemerals => Request::GetEphemerals { prefix: r.string()?.unwrap_or_default() },
             OpCode::GetAllChildrenNumber => Request::GetAllChildrenNumber { path: path(r)? },
             OpCode::Auth => {
+                // Skip the `type` field of `AuthPacket`, which is unused.
                 r.i32()?;
                 Request::Auth { scheme: r.required_string("scheme")?, auth: r.buffer()?.map(Proof) }
             }
@@ -271,11 +276,13 @@ impl<'a> Request<'a> {
             OpCode::WhoAmI => Request::WhoAmI,
             OpCode::Ping => Request::Ping,
             OpCode::CloseSession => Request::CloseSession,
+            // Sessions are created by the connect handshake, never by a request.
             OpCode::CreateSession => return Err(JuteError::Value("op", i64::from(op.number()))),
         })
     }
 
-    /// Appends a request frame body after its header (clients, multi parts, tests).
+    /// Appends the record that follows the request header. Used by clients, for the parts of a multi, and in
+    /// tests.
     pub fn encode_record(&self, out: &mut Vec<u8>) {
         let mut w = Writer::new(out);
         match self {
@@ -322,6 +329,7 @@ impl<'a> Request<'a> {
             }
             Request::CheckWatches { path, kind } | Request::RemoveWatches { path, kind } => {
                 w.string(Some(path));
+                // The wire values of `WatcherType` start at 1.
                 w.i32(*kind as i32 + 1);
             }
             Request::AddWatch { path, mode } => {
@@ -339,7 +347,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// The znode that it is about, if it is about one.
+    /// Returns the path of the znode that the request refers to, if it refers to exactly one.
     pub fn path(&self) -> Option<&str> {
         match self {
             Request::Create { path, .. }
@@ -394,6 +402,7 @@ fn add_watch_mode(r: &mut Reader<'_>) -> Result<AddWatchMode, JuteError> {
     }
 }
 
+/// Decodes `setWatches`, or `setWatches2` if `two` is set.
 fn set_watches<'a>(r: &mut Reader<'a>, two: bool) -> Result<SetWatches<'a>, JuteError> {
     let relative_zxid = r.i64()?;
     let mut list = || -> Result<Vec<Cow<'a, str>>, JuteError> {

@@ -1,8 +1,11 @@
-//! The file `oxkeeper/committed`: a zxid up to which the log is known to be committed.
+//! The file `oxkeeper/committed`, which records a zxid up to which the log is known to be committed.
 //!
-//! The value is a lower bound, so it is rewritten in place without a sync. Only the first value is synced: after a
-//! power cut even an old bound shows that an empty leader lacks something. A file that is missing or torn means that
-//! nothing is known. The file is removed durably before the history that it describes is replaced.
+//! A member uses this zxid to recognize a leader that lacks committed transactions. The value is only a lower
+//! bound, so it is updated in place without a sync. The first value is synced, though: after a power failure
+//! even an outdated bound is enough to show that a leader with an empty database lacks data. If the file is
+//! missing or fails its checksum, no bound is known.
+//!
+//! The file is removed, and the removal is synced, before the history that it describes is replaced.
 
 use super::error::{Result, StorageError};
 use super::names::Dirs;
@@ -17,17 +20,21 @@ fn encode(zxid: Zxid) -> String {
     format!("{:016x} {:08x}\n", zxid.0, crc32fast::hash(&zxid.0.to_be_bytes()))
 }
 
+/// Returns the recorded zxid, or `None` if the file is missing, unreadable or corrupt.
 pub(super) fn read<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
     let bytes = disk.read_small(&dirs.own().join(NAME), SMALL_FILE_BYTES).ok()?;
     let text = std::str::from_utf8(&bytes).ok()?;
     let zxid = Zxid(i64::from_str_radix(text.get(..16)?, 16).ok()?);
+    // Encoding the value again verifies both the format and the checksum.
     (text == encode(zxid)).then_some(zxid)
 }
 
+/// Records `zxid`. The write is synced only if it creates the file.
 pub(super) fn write<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> io::Result<()> {
     let path = dirs.own().join(NAME);
     let text = encode(zxid);
     if disk.exists(&path)? {
+        // The text has a fixed length, so it overwrites the previous value completely.
         disk.open_write(&path)?.write_all_at(text.as_bytes(), 0)
     } else {
         disk.create_dir_all(&dirs.own())?;
@@ -35,7 +42,7 @@ pub(super) fn write<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> io::Result<()
     }
 }
 
-/// Removes the file if it names a transaction after `end`.
+/// Durably removes the file if the recorded zxid is greater than `end`.
 pub(super) fn forget_after<D: Disk>(disk: &D, dirs: &Dirs, end: Zxid) -> Result<()> {
     if read(disk, dirs).is_none_or(|zxid| zxid <= end) {
         return Ok(());

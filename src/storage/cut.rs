@@ -1,8 +1,13 @@
-//! The directory `oxkeeper/cut`: bounded copies of what was removed from the end of the log.
+//! The directory `oxkeeper/cut`, which holds copies of data that was removed from the end of the log.
 //!
-//! * `log.<zxid>` holds transactions that a leader replaced. It is an ordinary log file for `oxkeeper dump log`.
-//! * `damaged.<zxid>` holds the raw bytes from a bad record on, where recovery could not tell damage from an interrupted
-//!   write. The zxid is that of the last good record.
+//! There are two kinds of files. At most `CUT_FILES` of each kind are kept, and each is limited to
+//! `CUT_FILE_BYTES`.
+//!
+//! * `log.<zxid>` holds transactions that a leader replaced. It is an ordinary log file that
+//!   `oxkeeper dump log` can read.
+//! * `damaged.<zxid>` holds the raw bytes from an invalid record onwards. Recovery saves them when it cannot
+//!   determine whether the record was damaged or its write was interrupted. The zxid is that of the last
+//!   valid record.
 
 use super::error::{Result, StorageError};
 use super::log::format;
@@ -17,16 +22,17 @@ use std::path::{Path, PathBuf};
 const REPLACED: &str = "log.";
 const DAMAGED: &str = "damaged.";
 
-/// Where the copies are.
+/// Returns the directory that holds the copies.
 pub fn directory(dirs: &Dirs) -> PathBuf {
     dirs.own().join("cut")
 }
 
-/// How many possibly damaged ends of the log are kept.
+/// Returns the number of `damaged.<zxid>` files, or 0 if the directory cannot be listed.
 pub fn count_damaged<D: Disk>(disk: &D, dirs: &Dirs) -> usize {
     list(disk, &directory(dirs), DAMAGED).map_or(0, |files| files.len())
 }
 
+/// Saves `entries` as a log file and returns its path. Entries beyond the size limit are omitted.
 pub(super) fn keep_replaced<D: Disk, E: LogEntry>(disk: &D, dirs: &Dirs, entries: &[E]) -> Result<PathBuf> {
     let mut bytes = format::header().to_vec();
     for entry in entries {
@@ -38,7 +44,8 @@ pub(super) fn keep_replaced<D: Disk, E: LogEntry>(disk: &D, dirs: &Dirs, entries
     keep(disk, dirs, REPLACED, entries.first().map_or(Zxid::ZERO, LogEntry::zxid), &bytes)
 }
 
-/// Saves the bytes of `segment` from `offset` on. `last` is the zxid of the record before them.
+/// Saves the bytes of `segment` from `offset` onwards. `last` is the zxid of the last valid record before
+/// them.
 pub(super) fn keep_damaged<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -51,11 +58,13 @@ pub(super) fn keep_damaged<D: Disk>(
     let rest = file.len().map_err(unreadable)?.saturating_sub(offset);
     let mut bytes = vec![0; usize::try_from(rest).map_or(CUT_FILE_BYTES, |rest| rest.min(CUT_FILE_BYTES))];
     file.read_at(&mut bytes, offset).map_err(unreadable)?;
-    // The zeros at the end are preallocated space.
+    // Trailing zeros are preallocated space and not worth saving.
     bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1));
     keep(disk, dirs, DAMAGED, last, &bytes)
 }
 
+/// Durably writes `bytes` to `<prefix><zxid>`, and removes the files with the lowest zxids if there are too
+/// many.
 fn keep<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) -> Result<PathBuf> {
     let dir = directory(dirs);
     let path = dir.join(format!("{prefix}{:x}", zxid.0));
@@ -65,6 +74,8 @@ fn keep<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) 
         disk.create_dir_all(&dir)?;
         let _directory = disk.sync_dir(&dirs.own())?;
         let _contents = disk.replace(&incoming, bytes)?;
+        // Old copies are removed only now that the new one is on disk, so a failed write does not cost any of
+        // them.
         for (_, old) in list(disk, &dir, prefix)?.iter().rev().skip(CUT_FILES - 1) {
             disk.remove(old)?;
         }
@@ -72,14 +83,15 @@ fn keep<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) 
         disk.sync_dir(&dir).map(drop)
     };
     if let Err(e) = write() {
-        // A partial copy would take room that the log needs. The first error is the one to report.
+        // Remove the temporary file of `Disk::replace`, because a partial copy would use space that the log
+        // needs. If that fails too, the original error is still the one to report.
         let _ = disk.remove(&incoming.with_extension("tmp"));
         return Err(StorageError::io("cannot write", &path, &e));
     }
     Ok(path)
 }
 
-/// The files of one kind, in zxid order.
+/// Lists the files whose names start with `prefix`, in ascending zxid order.
 fn list<D: Disk>(disk: &D, dir: &Path, prefix: &str) -> io::Result<Vec<(i64, PathBuf)>> {
     let zxid = |name: &str| i64::from_str_radix(name.strip_prefix(prefix)?, 16).ok();
     let entries = disk.list(dir)?.into_iter();

@@ -1,13 +1,20 @@
-//! `acceptedEpoch` and `currentEpoch`: what a server has promised to leaders.
+//! The files `acceptedEpoch` and `currentEpoch`.
+//!
+//! The accepted epoch is the latest epoch that this server has agreed to take part in. The current epoch is
+//! that of the last leader whose history the server has adopted completely.
+//!
+//! The log may end in a later epoch than the current one. This happens if the server crashes after it has
+//! logged a new leader's history but before it has written `currentEpoch`. The server then votes with its
+//! current epoch, because it may hold only a part of the later history.
 //!
 //! # Invariants
 //!
-//! * Neither ever decreases, and the current one is never greater than the accepted one, in any
-//!   state that a crash may leave: the accepted one is written first.
-//! * The log may end in a later epoch than the current one: a crash between a leader's history and
-//!   the epoch file leaves that. Such a server votes with its current epoch, as it has not adopted
-//!   the later history as a whole. It never ends behind the accepted epoch.
-//! * An epoch is promised only with the [`Durable`] that its write returned, or the sync at the load.
+//! * Neither epoch ever decreases.
+//! * The current epoch never exceeds the accepted epoch, even after a crash, because `acceptedEpoch` is
+//!   written first.
+//! * The log never ends in an epoch later than the accepted one.
+//! * An epoch is reported to other members only with a [`Durable`], which comes from writing its file or from
+//!   syncing the file when it is loaded.
 
 use super::error::{Result, StorageError};
 use super::names::Dirs;
@@ -16,7 +23,7 @@ use crate::limits::SMALL_FILE_BYTES;
 use crate::types::{Zxid, mutant};
 use std::path::PathBuf;
 
-/// Both epochs of this server and where they are kept.
+/// The current and the accepted epoch of this server, backed by their files.
 pub struct Epochs<D: Disk> {
     files: Files<D>,
     current: Durable<u32>,
@@ -27,91 +34,108 @@ const CURRENT: &str = "currentEpoch";
 const ACCEPTED: &str = "acceptedEpoch";
 
 impl<D: Disk> Epochs<D> {
-    /// Those of a member whose files are damaged: nothing is read and nothing written before
-    /// [`Epochs::renew`]. What it promised it does not know.
+    /// Creates a placeholder with both epochs set to 0, for a member whose files are damaged.
+    ///
+    /// The member's real epochs are unknown. This function does not access the disk, and the epochs must not
+    /// be changed until [`Epochs::recreate`] has been called.
     pub fn unknown(disk: &D, dirs: &Dirs, evidence: &Synced) -> Epochs<D> {
         let files = Files { disk: disk.clone(), dirs: dirs.clone() };
         Epochs { files, current: Durable::new(0, evidence), accepted: Durable::new(0, evidence) }
     }
 
-    /// The damaged files are set aside: begins new ones, of a server that has promised nothing.
+    /// Creates new epoch files with epoch 0. Call this after the damaged files have been set aside.
     pub fn renew(&mut self) -> Result<()> {
         *self = Epochs::load(&self.files.disk, &self.files.dirs, Zxid::ZERO)?;
         Ok(())
     }
 
-    /// Reads both and makes sure that what was read is durable; missing ones are made from the epoch
-    /// of the last zxid (`QuorumPeer.loadDataBase`).
+    /// Loads both epochs and makes them durable (`QuorumPeer.loadDataBase`).
+    ///
+    /// `last` is the last zxid in the database. A missing file is created from the epoch of that zxid.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a file cannot be read or written, or if the epochs contradict each other or `last`.
     pub fn load(disk: &D, dirs: &Dirs, last: Zxid) -> Result<Epochs<D>> {
-        // No server writes a negative zxid. One from a malformed file must not become an epoch that cannot be read back.
+        // A negative zxid can only come from a malformed file. Clamp it, or this function would write an
+        // epoch that it cannot read back.
         let of_zxid = last.max(Zxid::ZERO).epoch();
         let files = Files { disk: disk.clone(), dirs: dirs.clone() };
         let accepted = files.read(ACCEPTED)?;
         let current = files.read(CURRENT)?;
         let mut known = current.unwrap_or(of_zxid);
         let mut write_current = current.is_none();
-        // An interrupted synchronisation: the later epoch was accepted, and not adopted yet.
+        // The log may legitimately be ahead of `currentEpoch` if the log's epoch has been accepted: the
+        // server then crashed while it was synchronizing with that epoch's leader.
         let interrupted = accepted.is_some_and(|a| a >= of_zxid);
-        // A temporary file may be torn: then it says nothing.
+        // `currentEpoch.tmp` is left by a crash during an update of `currentEpoch`. It may be incomplete, so
+        // it is ignored if it cannot be parsed or does not fit the log and the accepted epoch.
         let adopted = files.read("currentEpoch.tmp").ok().flatten();
         let adopted = adopted.filter(|t| *t >= of_zxid && accepted.is_none_or(|a| *t <= a));
         if of_zxid > known
             && let Some(adopted) = adopted
         {
-            // It died between its temporary file and the rename; the history was complete before.
+            // The server crashed between writing the temporary file and renaming it. That file is written
+            // only after the leader's history is durable, so it is safe to finish the update.
             (known, write_current) = (adopted, true);
         } else if of_zxid > known && !interrupted {
             return Err(StorageError::epochs(
-                format!("currentEpoch is {known}, but the last transaction {last} is of epoch {of_zxid}"),
-                "the snapshots or logs come from another server or a later time: restore all of the data \
-                 directory from one source, or empty it to learn everything from the leader",
+                format!("currentEpoch is {known}, but the last transaction {last} belongs to the later \
+                     epoch {of_zxid}"),
+                "the snapshots or logs come from another server or are newer than the epoch files: \
+                 restore the whole data directory from a single source, or empty it so that this member \
+                 fetches all data from the leader",
             ));
         }
         let promised = accepted.unwrap_or(of_zxid.max(known));
         if promised < known {
             return Err(StorageError::epochs(
-                format!("acceptedEpoch is {promised} and less than currentEpoch {known}"),
-                "restore both files from one source; nothing was changed",
+                format!("acceptedEpoch is {promised}, which is less than currentEpoch {known}"),
+                "restore both files from the same source; nothing was changed",
             ));
         }
         let promised = if mutant::on("accepted-forgotten") { known } else { promised };
         let write = |name, epoch, anew| if anew { files.write(name, epoch) } else { files.sync(name, epoch) };
+        // `acceptedEpoch` goes first, so that a crash between the two steps cannot leave it below
+        // `currentEpoch`.
         let accepted = write(ACCEPTED, promised, accepted.is_none())?;
         let current = write(CURRENT, known, write_current)?;
         Ok(Epochs { files, current, accepted })
     }
 
-    /// The epoch of the leader whose history this server holds.
+    /// Returns the epoch of the last leader whose history this server has adopted.
     pub fn current(&self) -> u32 {
         *self.current.get()
     }
 
-    /// The last epoch that this server has promised to take part in.
+    /// Returns the latest epoch that this server has agreed to take part in.
     pub fn accepted(&self) -> u32 {
         *self.accepted.get()
     }
 
-    /// Proofs of both: current, accepted.
+    /// Returns the current and the accepted epoch, in that order, with proof that they are durable.
     pub fn promised(&self) -> (Durable<u32>, Durable<u32>) {
         (self.current, self.accepted)
     }
 
-    /// Promises an epoch.
+    /// Durably records `epoch` as accepted. It must not be less than the epoch that is already accepted.
     pub fn set_accepted(&mut self, epoch: u32) -> Result<Durable<u32>> {
         let known = self.accepted();
         if epoch < known {
-            return Err(StorageError::bug(format!("acceptedEpoch would fall from {known} to {epoch}")));
+            return Err(StorageError::bug(format!("attempt to lower acceptedEpoch from {known} to {epoch}")));
         }
         self.accepted = self.files.write(ACCEPTED, epoch)?;
         Ok(self.accepted)
     }
 
-    /// Adopts the history of an epoch. The history itself must be durable before.
+    /// Durably records `epoch` as the current epoch.
+    ///
+    /// The epoch must have been accepted, and the caller must have made its leader's history durable first.
     pub fn set_current(&mut self, epoch: u32) -> Result<Durable<u32>> {
         let (current, accepted) = (self.current(), self.accepted());
         if epoch < current || epoch > accepted {
             return Err(StorageError::bug(format!(
-                "currentEpoch {current} cannot become {epoch} while {accepted} is accepted"
+                "attempt to change currentEpoch from {current} to {epoch} while acceptedEpoch is {accepted}"
             )));
         }
         self.current = self.files.write(CURRENT, epoch)?;
@@ -119,6 +143,7 @@ impl<D: Disk> Epochs<D> {
     }
 }
 
+/// Reads and writes the epoch files, which are in the snapshot directory.
 struct Files<D: Disk> {
     disk: D,
     dirs: Dirs,
@@ -136,13 +161,13 @@ impl<D: Disk> Files<D> {
             return Ok(None);
         }
         let bytes = self.disk.read_small(&path, SMALL_FILE_BYTES).map_err(io)?;
-        // First line, no blanks: what `Long.parseLong` takes.
+        // Like ZooKeeper, parse only the first line. `Long.parseLong` does not allow surrounding spaces.
         let line = bytes.split(|b| *b == b'\n').next().unwrap_or(&[]);
         let number =
             std::str::from_utf8(line).ok().and_then(|t| t.trim_end_matches('\r').parse::<u32>().ok());
-        // The zxids of a later one would be negative.
+        // The epoch is the upper half of a zxid, so an epoch above `i32::MAX` would produce negative zxids.
         let number = number.filter(|epoch| i32::try_from(*epoch).is_ok());
-        number.map(Some).ok_or_else(|| StorageError::damage(&path, 0, None, "the file holds no epoch"))
+        number.map(Some).ok_or_else(|| StorageError::damage(&path, 0, None, "the file does not contain a valid epoch"))
     }
 
     fn write(&self, name: &str, epoch: u32) -> Result<Durable<u32>> {
@@ -163,7 +188,10 @@ impl<D: Disk> Files<D> {
         Ok(Durable::new(epoch, &synced))
     }
 
-    /// What was read may have been renamed by a process that was killed before its sync.
+    /// Syncs an existing epoch file and its directory.
+    ///
+    /// The previous process may have been killed after renaming the file but before syncing the directory.
+    /// The value is then readable, but a power failure could still undo it.
     fn sync(&self, name: &str, epoch: u32) -> Result<Durable<u32>> {
         let path = self.path(name);
         let io = |e: std::io::Error| StorageError::io("cannot sync", &path, &e);

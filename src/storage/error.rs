@@ -1,10 +1,8 @@
-//! What goes wrong with a data directory: who is to blame, where it lies, what to do.
+//! Errors and notices from the storage layer.
 //!
-//! # Invariants
-//!
-//! * A text names the culprit, the file, and for damage the offset and the zxid that was
-//!   expected there; it ends with a cure.
-//! * Every error maps to an exit code of the reference.
+//! An error message states who has to act (for example `disk:` or `config:`), what happened and to which
+//! file. For damaged data it also gives the offset and, if known, the zxid that was expected there. Every
+//! message ends with a remedy for the operator, and every error maps to one of ZooKeeper's exit codes.
 
 use crate::disk::is_full;
 use crate::error::{Culprit, ExitCode};
@@ -13,72 +11,75 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Where in a data directory.
+/// The location of damage in a file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Place {
     pub file: PathBuf,
-    /// First byte that is wrong.
+    /// Offset of the first invalid byte or record.
     pub offset: u64,
-    /// The zxid that is, or should be, there.
+    /// The zxid that was found or expected at that offset, if known.
     pub zxid: Option<Zxid>,
 }
 
-/// What kind of trouble, for those who have to decide and not only to print.
+/// The category of a [`StorageError`], for callers that handle errors differently depending on their cause.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Trouble {
-    /// The medium or its quota is full; nothing was promised and a later attempt may succeed.
+    /// The disk is full or a quota is exceeded. Nothing was acknowledged, and a retry may succeed.
     Full,
-    /// The medium failed; the storage latches.
+    /// An I/O operation failed. The storage rejects all further writes.
     Failed,
-    /// What lies on the medium is not what was written.
+    /// The data on disk is corrupt or partly missing.
     Damage,
-    /// The epoch files contradict the history, or each other.
+    /// The epoch files contradict the log or each other.
     Epochs,
-    /// The directory is missing, foreign or unreadable.
+    /// A directory is missing, inaccessible, used by another process, or contains files that belong
+    /// elsewhere.
     Directory,
-    /// The request cannot be served from what is here (a truncation below the oldest snapshot).
+    /// The request needs history that this server does not have, such as a truncation to before the oldest
+    /// snapshot.
     Unavailable,
-    /// Our own mistake.
+    /// An internal invariant was violated.
     Bug,
 }
 
-/// An error of storage. Cheap to clone: it latches and is told to many.
+/// An error from the storage layer. It is `Clone` because a fatal error is stored and returned by every later
+/// operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StorageError {
-    /// Its kind.
     pub trouble: Trouble,
-    /// What happened.
+    /// A description of what happened.
     pub what: String,
-    /// What the operator can do.
+    /// What the operator can do about it.
     pub cure: String,
-    /// Where, if it lies in a file.
+    /// The location of the damage, if the error is about a file's contents.
     pub place: Option<Place>,
 }
 
-/// Result of a storage call.
+/// The result of a storage operation.
 pub type Result<T> = std::result::Result<T, StorageError>;
 
 impl StorageError {
-    /// The medium answered with an error.
+    /// Wraps an I/O error. `doing` starts the message, for example "cannot read".
     pub fn io(doing: &str, path: &Path, e: &io::Error) -> StorageError {
         let text = e.to_string();
+        // Some I/O errors already contain the path. Do not print it twice.
         let named = text.contains(&*path.to_string_lossy());
         let what =
             if named { format!("{doing}: {text}") } else { format!("{doing} {}: {text}", path.display()) };
         let (trouble, cure) = match e.kind() {
-            _ if is_full(e) => (Trouble::Full, "free some space; the server goes on by itself"),
+            _ if is_full(e) => (Trouble::Full, "free some disk space; the server then resumes automatically"),
             io::ErrorKind::PermissionDenied => {
-                (Trouble::Directory, "give the user of the server access to the data directories")
+                (Trouble::Directory, "give the user that runs the server access to the data directories")
             }
             io::ErrorKind::NotFound => {
-                (Trouble::Directory, "check the path; a server takes it from dataDir and dataLogDir")
+                (Trouble::Directory, "check that the path exists and that dataDir and dataLogDir are correct")
             }
-            _ => (Trouble::Failed, "check the disk and its file system (dmesg), then start again"),
+            _ => (Trouble::Failed, "check the disk and its file system (see dmesg), then restart the server"),
         };
         StorageError { trouble, what, cure: cure.into(), place: None }
     }
 
-    /// Bytes on the medium are wrong.
+    /// Creates an error for corrupt or missing data at `offset` in `file`.
     pub fn damage(file: &Path, offset: u64, zxid: Option<Zxid>, what: impl Into<String>) -> StorageError {
         StorageError {
             trouble: Trouble::Damage,
@@ -88,48 +89,51 @@ impl StorageError {
         }
     }
 
-    /// The directories are not as they must be.
+    /// Creates an error for a data directory that cannot be used.
     pub fn directory(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
         StorageError { trouble: Trouble::Directory, what: what.into(), cure: cure.into(), place: None }
     }
 
-    /// The epoch files contradict the history, or each other.
+    /// Creates an error for epoch files that contradict the log or each other.
     pub fn epochs(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
         StorageError { trouble: Trouble::Epochs, ..StorageError::directory(what, cure) }
     }
 
-    /// What is asked for is not here.
+    /// Creates an error for a request that needs history that this server does not have.
     pub fn unavailable(what: impl Into<String>) -> StorageError {
-        let cure = "take a snapshot from the leader".into();
+        let cure = "synchronize from a snapshot of the leader".into();
         StorageError { trouble: Trouble::Unavailable, what: what.into(), cure, place: None }
     }
 
-    /// An invariant of ours does not hold.
+    /// Creates an error for a violated internal invariant.
     pub fn bug(what: impl Into<String>) -> StorageError {
-        let cure = "report it with the log of the server; nothing was written".into();
+        let cure = "report this as a bug and include the server log; nothing was written".into();
         StorageError { trouble: Trouble::Bug, what: what.into(), cure, place: None }
     }
 
-    /// Adds the position in the file that the text names.
+    /// Appends a file offset to the message.
     pub fn at(mut self, offset: u64) -> StorageError {
         use std::fmt::Write;
         let _ = write!(self.what, " (at offset {offset})");
         self
     }
 
-    /// Of a sync: what it should have covered may be gone, so "full" is no excuse to try again.
+    /// Makes the error fatal, even if its cause is a full disk.
+    ///
+    /// This is needed after a failed sync: the kernel may have dropped the unwritten data, so a retry could
+    /// succeed without making that data durable.
     pub fn final_even_if_full(mut self) -> StorageError {
         self.trouble = Trouble::Failed;
         self
     }
 
-    /// Says something else than the usual cure.
+    /// Replaces the default remedy.
     pub fn cured_by(mut self, cure: impl Into<String>) -> StorageError {
         self.cure = cure.into();
         self
     }
 
-    /// Who has to act.
+    /// Returns where the fault lies, which determines the prefix of the message.
     pub fn culprit(&self) -> Culprit {
         match self.trouble {
             Trouble::Full | Trouble::Failed | Trouble::Damage => Culprit::Disk,
@@ -139,7 +143,7 @@ impl StorageError {
         }
     }
 
-    /// With which code a start ends that meets this.
+    /// Returns the exit code for a server that fails to start with this error.
     pub fn exit_code(&self) -> ExitCode {
         match self.trouble {
             Trouble::Directory | Trouble::Epochs => ExitCode::DataDir,
@@ -147,19 +151,19 @@ impl StorageError {
         }
     }
 
-    /// Are the files wrong, on a medium that works?
+    /// Returns whether the files are damaged or inconsistent while the disk itself works.
     pub fn is_damage(&self) -> bool {
         matches!(self.trouble, Trouble::Damage | Trouble::Epochs)
     }
 
-    /// Is the medium merely full?
+    /// Returns whether the disk is full, in which case the operation may be retried.
     pub fn is_full(&self) -> bool {
         self.trouble == Trouble::Full
     }
 }
 
-const DAMAGE_CURE: &str = "restore the data directory from another member or a backup, or let \
-     `oxkeeper fsck` show what is left of it; nothing was changed";
+const DAMAGE_CURE: &str = "restore the data directory from another member or a backup, or run `oxkeeper fsck` to see which \
+     data is still intact; nothing was changed";
 
 impl fmt::Display for StorageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -171,13 +175,13 @@ impl fmt::Display for StorageError {
             }
             f.write_str(")")?;
         }
-        write!(f, ". Cure: {}", self.cure)
+        write!(f, ". Remedy: {}", self.cure)
     }
 }
 
 impl std::error::Error for StorageError {}
 
-/// Something that recovery or a purge did and an operator may want to know; for the log.
+/// A line for the server log about something that recovery or a purge found or did.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notice(pub String);
 

@@ -1,11 +1,14 @@
-//! Puts a leader's snapshot in place of everything that was there.
+//! Replaces a member's history with a snapshot received from the leader.
+//!
+//! Installing a snapshot does not clear the `doubtful` flag in the durable marks, because the member may have
+//! acknowledged transactions that come after the snapshot. Only [`super::Storage::clear_doubtful`] or a
+//! truncation clears it.
 //!
 //! # Invariants
 //!
-//! * Until the snapshot has its name, durably, the old state is whole; from then on the new one
-//!   counts, whatever of the old one is still there: a mark says so.
-//! * A doubtful member stays so: what it promised may lie behind the snapshot ([`super::Storage::adopted`]).
-//! * No log record of the old history is ever replayed on top of the new one.
+//! * The old history stays intact until the snapshot has been durably renamed to its final name. From then on
+//!   recovery uses the new snapshot, even if files of the old history still exist.
+//! * No log record of the old history is ever replayed on top of the new snapshot.
 
 use super::error::{Result, StorageError};
 use super::mark::Marks;
@@ -15,16 +18,16 @@ use super::{committed, log_witness, set_aside};
 use crate::disk::{Disk, Durable};
 use crate::types::Zxid;
 
-/// The trailers of the snapshot.
+/// The optional trailers at the end of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Tail {
-    /// With digests enabled.
+    /// The digest of the tree. Present if `digest.enabled` is set.
     pub digest: Option<ZxidDigest>,
-    /// With `serializeLastProcessedZxid.enabled`.
+    /// The last processed zxid. Present if `serializeLastProcessedZxid.enabled` is set.
     pub last_zxid: Option<Zxid>,
 }
 
-/// Completes the snapshot and removes what it replaces.
+/// Finishes the snapshot in `writer` and removes the history that it replaces.
 pub(super) fn install<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -33,13 +36,21 @@ pub(super) fn install<D: Disk>(
     tail: Tail,
 ) -> Result<Durable<Zxid>> {
     let zxid = writer.zxid();
+    // The recorded commit point describes the old history, so it must not survive the switch.
     committed::forget_after(disk, dirs, Zxid::ZERO)?;
-    // The switch: with this mark and the snapshot's name both durable, the old history is void.
+    // Record the intent in the marks. Recovery discards the old history only if it finds both this record and
+    // a snapshot with this zxid, so a crash before the rename below leaves the old history in effect. The
+    // marks are written twice to update both copies, because recovery falls back to the older copy if the
+    // newer one is damaged.
     marks.change(|m| m.installing = Some(zxid));
     marks.write(true)?;
     marks.write(true)?;
+    // This syncs and renames the snapshot, which is the commit point of the installation. After a crash
+    // between here and the next update of the marks, recovery removes the old files itself.
     let durable = writer.finish(tail.digest, tail.last_zxid)?;
     discard(disk, dirs, zxid)?;
+    // The old files are durably gone. Clear the intent before anything is appended, or the next recovery
+    // would discard the new log segments as well.
     marks.change(|m| {
         m.installing = None;
         m.segments.clear();
@@ -48,12 +59,15 @@ pub(super) fn install<D: Disk>(
     marks.write(true)?;
     marks.write(true)?;
     log_witness::record(disk, dirs, marks)?;
+    // If this member was repairing itself after damage, it now has a database again.
     set_aside::learned(disk, dirs)?;
     Ok(durable.map(|_| zxid))
 }
 
-/// Removes the history that an installed snapshot replaces: every log, and the snapshots of
-/// later states. Recovery completes it where an install was interrupted.
+/// Removes the history that the snapshot at `zxid` replaces: all logs, and all snapshots with a greater zxid.
+///
+/// The removals may reach the disk in any order. Recovery calls this function again if an installation was
+/// interrupted.
 pub(super) fn discard<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
     let (snap, log) = (dirs.snap(), dirs.log());
     for s in names::snapshots(disk, &snap)?.iter().filter(|s| s.zxid > zxid) {

@@ -1,16 +1,22 @@
-//! Durable marks: up to where each log segment is known to be on the medium.
+//! Durable marks, which record how much of each log segment has been synced to disk.
 //!
-//! A record's Adler-32 cannot tell a torn, never promised tail from damage of a promised
-//! record. A mark can: below it a bad record is damage, above it a torn write. Two files of one
-//! page each, `mark.0` and `mark.1` in the folder `oxkeeper`, are rewritten in place by turns;
-//! the valid one with the higher number counts.
+//! A record's Adler-32 checksum shows that the record is invalid, but not why. A crash may have interrupted
+//! the write (a *torn* write), in which case the record was never acknowledged and can be dropped. Or the
+//! record was synced, perhaps acknowledged, and damaged later. A mark separates the two cases: an invalid
+//! record before the marked offset is damage, while one after it may be a torn write.
+//!
+//! The marks are stored in two files of one page each, `oxkeeper/mark.0` and `oxkeeper/mark.1`. The files are
+//! overwritten alternately, so a torn write of one leaves the other intact. Of the copies with a valid
+//! checksum, the one with the higher sequence number is used.
 //!
 //! # Invariants
 //!
-//! * A mark claims only what a completed sync of its segment covered.
-//! * A segment of ours has a durable mark before it gets its first record.
-//! * A mark never outlives what it describes: [`SegmentMark::judge`] ignores it where another
-//!   server (ZooKeeper itself) has written or truncated.
+//! * A mark covers only bytes that a completed sync of its segment has covered. It may lag behind the log,
+//!   but is never ahead of it.
+//! * A segment that Oxkeeper creates has a durable mark before its first record is written, unless
+//!   `forceSync=no`.
+//! * A mark is ignored once another server, such as ZooKeeper, has truncated or recreated its segment.
+//!   [`SegmentMark::check`] detects this.
 
 use super::error::{Result, StorageError};
 use super::log::format::HEADER;
@@ -21,97 +27,113 @@ use crate::types::Zxid;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-/// What is known of one segment.
+/// The durable mark of one log segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SegmentMark {
-    /// The zxid in its name.
+    /// The zxid in the segment's file name.
     pub name: Zxid,
-    /// Bytes from its start that are durable; ends with a whole record. 0: written without
-    /// syncs (`forceSync=no`), the mark only says whose segment it is.
+    /// Length of the prefix of the file that is durable. The prefix ends at a record boundary.
+    ///
+    /// It is 0 if the segment is written without syncs (`forceSync=no`). The mark then only records that
+    /// Oxkeeper created the segment.
     pub size: u64,
-    /// Adler-32 of those bytes.
+    /// Adler-32 checksum of the first `size` bytes.
     pub sum: u32,
-    /// Checksum of its first record, 0 before there is one.
+    /// Checksum of the segment's first record, or 0 if it has no record yet.
     pub first: u32,
-    /// Zxid of the last durable record; before there is one, of the last in older segments.
+    /// Zxid of the last durable record. If the segment has no record yet, this is the last zxid before the
+    /// segment.
     pub last: Zxid,
 }
 
-/// Whether a mark still describes its segment.
+/// The result of comparing a mark with its segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Judgement {
-    /// It does, and everything it promises is there.
+    /// The segment contains all the data that the mark covers.
     Holds,
-    /// Another server cut the file behind a whole record, or made a file of this name anew.
+    /// Another server has truncated the file at a record boundary or recreated it, so the mark no longer
+    /// applies.
     Foreign,
-    /// Something that was durable is not there.
+    /// Data that the mark covers is missing or corrupt.
     Broken,
 }
 
-/// What reading a segment found, for the comparison with its mark.
+/// The result of reading a segment to its end, for comparison with its mark.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Reading {
-    /// Length of the file, preallocation included.
+    /// Length of the file, including preallocated space.
     pub len: u64,
-    /// Behind the last whole record.
+    /// Offset of the end of the last valid record.
     pub end: u64,
-    /// Was the end regular (zeros or the end of the file)?
+    /// Whether reading stopped at zero padding or at the end of the file, rather than at invalid data.
     pub regular: bool,
-    /// Checksum of the first whole record.
+    /// Checksum of the first valid record.
     pub first: Option<u32>,
-    /// Adler-32 of the bytes below the mark, if a record ends exactly there.
+    /// Adler-32 checksum of the bytes that the mark covers, or `None` if no record ends exactly at the marked
+    /// offset.
     pub sum_at_mark: Option<u32>,
 }
 
 impl SegmentMark {
-    /// Compares the mark with what was read.
+    /// Compares this mark with the contents of its segment.
     pub fn judge(&self, r: &Reading) -> Judgement {
+        // The segment was written without syncs, so the mark guarantees nothing.
         if self.size == 0 {
             return Judgement::Holds;
         }
+        // The records have valid checksums but are not the ones that were marked. Damage would have
+        // invalidated them, so another server must have written them.
         let renewed = self.first != 0 && r.first.is_some_and(|f| f != self.first);
         if renewed || r.sum_at_mark.is_some_and(|s| s != self.sum) {
             return Judgement::Foreign;
         }
         if r.end >= self.size {
-            // Records that do not meet at the mark are not those that were synced.
+            // The valid records reach the marked offset. If none of them ends exactly there, they are not the
+            // records that were synced.
             return if r.sum_at_mark.is_some() { Judgement::Holds } else { Judgement::Foreign };
         }
-        // ZooKeeper's truncation cuts behind a record and leaves no padding; damage does not.
+        // The valid records end before the marked offset. ZooKeeper's truncation leaves a file that ends
+        // exactly at the end of a record, without padding. Anything else is treated as damage.
         let cut = r.regular && r.len == r.end && r.end > HEADER as u64;
         if cut { Judgement::Foreign } else { Judgement::Broken }
     }
 }
 
-/// Everything that the marks say.
+/// The contents of a mark file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MarkSet {
-    /// Grows with every rewrite.
+    /// Sequence number, incremented on every write.
     pub number: u64,
-    /// History is durable at least up to here, in snapshots and logs together.
+    /// Snapshots and logs together are durable at least up to this zxid.
     pub floor: Zxid,
-    /// A snapshot of this zxid is being installed: once it has its name, it replaces all logs.
+    /// The zxid of a leader's snapshot that is being installed. Once a snapshot with this zxid exists, all
+    /// logs are obsolete.
     pub installing: Option<Zxid>,
-    /// The end that was found may not be all that was promised: whole records stood behind a flaw that
-    /// no mark covered, as damage leaves them and a torn group commit may.
+    /// Whether recovery may have cut acknowledged transactions off the end of the log.
+    ///
+    /// Recovery sets this flag when, for example, it finds valid records after an invalid one that no mark
+    /// covers. Both damage and an interrupted group commit can leave such a log. While the flag is set, the
+    /// member must synchronize with a leader before it votes.
     pub doubtful: bool,
-    /// Segments, oldest first; the last one is the live one.
+    /// The marks of the most recent segments, oldest first. The last one belongs to the live segment.
     pub segments: Vec<SegmentMark>,
 }
 
 impl MarkSet {
-    /// The mark of a segment.
+    /// Returns the mark of the segment whose file name contains the zxid `name`.
     pub fn of(&self, name: Zxid) -> Option<&SegmentMark> {
         self.segments.iter().find(|s| s.name == name)
     }
 
-    /// Replaces or adds a segment's mark and forgets the oldest beyond the bound.
+    /// Adds or replaces the mark of a segment. The oldest marks are dropped if there are more than
+    /// `MARK_SEGMENTS`.
     pub fn put(&mut self, mark: SegmentMark) {
         match self.segments.iter_mut().find(|s| s.name == mark.name) {
             Some(s) => *s = mark,
             None => self.segments.push(mark),
         }
-        // One that is written without syncs says nothing of what lies before it, either.
+        // With `forceSync=no` the earlier segments are not known to be durable either, so the floor must not
+        // rise.
         if mark.size > 0 {
             self.floor = self.floor.max(mark.last);
         }
@@ -133,6 +155,7 @@ impl MarkSet {
         }
         let _ = writeln!(t, "sum {:08x}", crc32fast::hash(t.as_bytes()));
         let mut bytes = t.into_bytes();
+        // Pad to a fixed size, so that each write overwrites the previous contents completely.
         bytes.resize(MARK_FILE_BYTES, b'\n');
         bytes
     }
@@ -149,7 +172,8 @@ impl MarkSet {
         if lines.next()? != "oxkeeper-mark 1" {
             return None;
         }
-        // A number that could not grow any more would hide every later copy.
+        // Reject a sequence number that is close to overflowing. Later copies could not exceed it and would
+        // never be chosen.
         let number = lines.next()?.strip_prefix("number ")?.parse().ok().filter(|n| *n < u64::MAX / 2)?;
         let floor = zxid(lines.next()?.strip_prefix("floor ")?)?;
         let mut lines = lines.peekable();
@@ -166,7 +190,7 @@ impl MarkSet {
     }
 }
 
-/// A zxid of a promise: never negative.
+/// Parses a hexadecimal zxid. Negative values are rejected, because a mark never contains one.
 fn zxid(hex: &str) -> Option<Zxid> {
     i64::from_str_radix(hex, 16).ok().filter(|z| *z >= 0).map(Zxid)
 }
@@ -182,20 +206,20 @@ fn segment(line: &str) -> Option<SegmentMark> {
     })
 }
 
-/// The two files and what they say.
+/// The two mark files, together with the in-memory marks that are written to them.
 pub struct Marks<D: Disk> {
     disk: D,
     dirs: Dirs,
     set: MarkSet,
     files: Option<[D::File; 2]>,
-    /// Something was written that no sync covers yet.
+    /// Whether the last write was not synced.
     unsynced: bool,
-    /// The set changed since it was written.
+    /// Whether `set` has changed since it was last written.
     stale: bool,
 }
 
 impl<D: Disk> Marks<D> {
-    /// Reads both files; touches nothing. Unreadable or damaged copies count as absent.
+    /// Reads both files and returns the newer valid copy. A copy that is unreadable or corrupt is ignored.
     pub fn load(disk: &D, dirs: &Dirs) -> Option<MarkSet> {
         paths(dirs)
             .iter()
@@ -203,23 +227,23 @@ impl<D: Disk> Marks<D> {
             .max_by_key(|s| s.number)
     }
 
-    /// Goes on from `set`.
+    /// Creates a writer that continues from `set`. The files are opened on the first write.
     pub fn new(disk: D, dirs: Dirs, set: MarkSet) -> Marks<D> {
         Marks { disk, dirs, set, files: None, unsynced: false, stale: true }
     }
 
-    /// What the marks say now, written or not.
+    /// Returns the in-memory marks, including changes that have not been written yet.
     pub fn set(&self) -> &MarkSet {
         &self.set
     }
 
-    /// Changes what the marks say; [`Marks::write`] puts it onto the medium.
+    /// Changes the marks in memory. Call [`MarkFiles::write`] to store them.
     pub fn change(&mut self, edit: impl FnOnce(&mut MarkSet)) {
         edit(&mut self.set);
         self.stale = true;
     }
 
-    /// Writes the next copy; with `sync` it is durable on return.
+    /// Writes the marks over the older of the two copies. If `sync` is set, that copy is durable on return.
     pub fn write(&mut self, sync: bool) -> Result<()> {
         self.set.number += 1;
         let turn = usize::from(self.set.number % 2 == 1);
@@ -227,7 +251,7 @@ impl<D: Disk> Marks<D> {
         let bytes = self.set.encode();
         let io = |e: &std::io::Error| StorageError::io("cannot write the durable mark", &path, e);
         let Some(file) = self.files()?.get_mut(turn) else {
-            return Err(StorageError::bug("there are two mark files"));
+            return Err(StorageError::bug("the mark file index is out of range"));
         };
         file.write_all_at(&bytes, 0).map_err(|e| io(&e))?;
         if sync {
@@ -243,7 +267,7 @@ impl<D: Disk> Marks<D> {
         if self.stale { self.write(false) } else { Ok(()) }
     }
 
-    /// Makes both copies say the same, durably. Nothing to do when they do already.
+    /// Writes and syncs both copies, unless the latest marks have already been synced.
     pub fn settle(&mut self) -> Result<()> {
         if self.stale || self.unsynced {
             self.write(true)?;
@@ -264,14 +288,16 @@ impl<D: Disk> Marks<D> {
         Ok(self.files.insert(files))
     }
 
-    /// Opens or makes the folder and both files; their names are durable on return.
+    /// Opens both files, creating them and their directory if necessary. Their directory entries are durable
+    /// on return.
     fn open(&self) -> Result<[D::File; 2]> {
         let own = self.dirs.own();
-        let folder = |e: std::io::Error| StorageError::io("cannot make", &own, &e);
+        let folder = |e: std::io::Error| StorageError::io("cannot create", &own, &e);
         if !self.disk.exists(&own).map_err(folder)? {
             self.disk.create_dir_all(&own).map_err(folder)?;
         }
-        // Whoever made it (the lock and the reserve need it, too) may not have synced its name.
+        // Sync the parent even if the directory already existed. It may have been created for the lock or the
+        // reserve file, and that code does not sync.
         let _named = self.disk.sync_dir(self.dirs.data_log()).map_err(folder)?;
         let [a, b] = paths(&self.dirs);
         let files = [self.open_one(&a)?, self.open_one(&b)?];

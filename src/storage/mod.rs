@@ -1,14 +1,23 @@
-//! Log segments, snapshots, epoch files, recovery, truncation, purge.
+//! A server's files: the transaction log, snapshots and epoch files, and their recovery, truncation and
+//! purging.
 //!
-//! [`recover`](recover::recover) turns directories into a database (through a
-//! [`Loader`]) and a [`Storage`] that goes on where it ended.
+//! At startup, [`recover`](recover::recover) reads the data directories and passes the snapshot and the
+//! transactions after it to a [`DatabaseLoader`]. It returns a [`Storage`] that appends to the recovered
+//! history.
+//!
+//! Besides ZooKeeper's files, Oxkeeper keeps *durable marks* (see [`mark`]), which record how much of each
+//! log segment has been synced. Recovery uses them to distinguish a write that a crash interrupted from
+//! damage to data that may have been acknowledged.
 //!
 //! # Invariants
 //!
-//! * Everything that is promised carries a [`crate::disk::Durable`]; everything that is read
-//!   was verified by its checksum and stands in an unbroken sequence of zxids.
-//! * ZooKeeper can read the directories at any moment, and take them over.
-//! * After the first failed write or sync the storage latches ([`Health::Failed`]).
+//! * An operation whose result may be acknowledged to a client or another member returns a
+//!   [`crate::disk::Durable`].
+//! * Every transaction that is read back has a valid checksum and is part of a sequence of zxids without
+//!   gaps.
+//! * ZooKeeper can read the directories and take them over at any moment.
+//! * After a write or sync has failed, the storage stays in [`DiskHealth::Failed`] and rejects all further
+//!   writes. The exception is a write that failed because the disk was full, which may be retried.
 
 mod committed;
 pub mod cut;

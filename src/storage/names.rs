@@ -1,10 +1,11 @@
-//! Names of files and where they lie (`FileTxnSnapLog`, `Util`).
+//! File names and the layout of the data directories (ZooKeeper's `FileTxnSnapLog` and `Util`).
 //!
 //! # Invariants
 //!
-//! * Everything in a `version-2` folder is ZooKeeper's, by its names and formats; our own
-//!   files lie in the folder `oxkeeper` beside it.
-//! * A file under construction has a name that no ZooKeeper takes for a log or a snapshot.
+//! * Logs, snapshots and epoch files are stored in `version-2`, with ZooKeeper's names and formats.
+//!   Oxkeeper's own state, such as the durable marks, is stored in the directory `oxkeeper` next to it.
+//! * The few other files that Oxkeeper puts in `version-2`, such as an unfinished snapshot, have names that
+//!   ZooKeeper does not mistake for a log or a snapshot.
 
 use super::error::{Result, StorageError};
 use crate::config::settings::Compression;
@@ -12,7 +13,7 @@ use crate::disk::Disk;
 use crate::types::Zxid;
 use std::path::{Path, PathBuf};
 
-/// The four folders of a server.
+/// The data directories of a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Dirs {
     data: PathBuf,
@@ -20,53 +21,54 @@ pub struct Dirs {
 }
 
 impl Dirs {
-    /// From `dataDir` and `dataLogDir` (the same when the key is absent).
+    /// Creates the layout from `dataDir` and `dataLogDir`. Pass `dataDir` twice if `dataLogDir` is not set.
     pub fn new(data_dir: &Path, data_log_dir: &Path) -> Dirs {
         Dirs { data: data_dir.to_owned(), data_log: data_log_dir.to_owned() }
     }
 
-    /// Snapshots and epoch files.
+    /// Returns the directory that holds the snapshots and the epoch files.
     pub fn snap(&self) -> PathBuf {
         self.data.join("version-2")
     }
 
-    /// Transaction logs.
+    /// Returns the directory that holds the transaction logs.
     pub fn log(&self) -> PathBuf {
         self.data_log.join("version-2")
     }
 
-    /// Our own files: marks and the reserve.
+    /// Returns the directory that holds Oxkeeper's own files, such as the durable marks and the reserve file.
     pub fn own(&self) -> PathBuf {
         self.data_log.join("oxkeeper")
     }
 
-    /// `dataDir` itself.
+    /// Returns `dataDir`.
     pub fn data(&self) -> &Path {
         &self.data
     }
 
-    /// `dataLogDir` itself.
+    /// Returns `dataLogDir`.
     pub fn data_log(&self) -> &Path {
         &self.data_log
     }
 
-    /// The file that lets an empty database be trusted once.
+    /// Returns the path of the file `initialize`, which allows the server to start once with an empty
+    /// database.
     pub fn initialize(&self) -> PathBuf {
         self.data_log.join("initialize")
     }
 
-    /// Are snapshots and logs kept apart?
+    /// Returns whether `dataDir` and `dataLogDir` are different paths.
     pub fn are_separate(&self) -> bool {
         self.data != self.data_log
     }
 }
 
-/// `log.<hex zxid>`.
+/// Returns the file name of a log segment: `log.<hex zxid>`.
 pub fn log_name(first: Zxid) -> String {
     format!("log.{:x}", first.0)
 }
 
-/// `snapshot.<hex zxid>[.gz|.snappy]`.
+/// Returns the file name of a snapshot: `snapshot.<hex zxid>[.gz|.snappy]`.
 pub fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
     let extension = match compression {
         Compression::None => "",
@@ -76,16 +78,16 @@ pub fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
     format!("snapshot.{:x}{extension}", zxid.0)
 }
 
-/// Prefix of a file of ours that is not complete yet.
+/// File name prefix of a file that Oxkeeper is still writing. Recovery removes such files.
 pub const UNDER_CONSTRUCTION: &str = "tmp.oxkeeper.";
 
-/// The zxid in the name of a log; `None` for every other file.
+/// Parses the zxid from the file name of a log segment. Returns `None` for any other name.
 pub fn log_zxid(name: &str) -> Option<Zxid> {
     hex(name.strip_prefix("log.")?)
 }
 
-/// The zxid and form in the name of a snapshot; `None` for every other file, ZooKeeper's
-/// own unfinished ones (`.tmp`) among them.
+/// Parses the zxid and the compression method from the file name of a snapshot. Returns `None` for any other
+/// name, including those of ZooKeeper's unfinished snapshots (`.tmp`).
 pub fn snapshot_zxid(name: &str) -> Option<(Zxid, Compression)> {
     let rest = name.strip_prefix("snapshot.")?;
     let (digits, compression) = match rest.split_once('.') {
@@ -97,7 +99,8 @@ pub fn snapshot_zxid(name: &str) -> Option<(Zxid, Compression)> {
     Some((hex(digits)?, compression))
 }
 
-/// Java prints negative numbers as their two's complement but does not read those back.
+/// Parses a hexadecimal zxid. Values above `i64::MAX` are rejected: Java prints a negative number in two's
+/// complement, but cannot parse that form either.
 fn hex(digits: &str) -> Option<Zxid> {
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_hexdigit()) {
         return None;
@@ -105,25 +108,25 @@ fn hex(digits: &str) -> Option<Zxid> {
     i64::from_str_radix(digits, 16).ok().map(Zxid)
 }
 
-/// A snapshot in the folder.
+/// A snapshot file in the snapshot directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SnapshotFile {
-    /// Last zxid that it is complete for.
+    /// The zxid in the file name. The snapshot includes all transactions up to this one.
     pub zxid: Zxid,
-    /// Its form.
+    /// The compression method, as given by the file name extension.
     pub compression: Compression,
     pub path: PathBuf,
 }
 
-/// A log in the folder.
+/// A log segment in the log directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogFile {
-    /// The zxid in its name: that of its first record.
+    /// The zxid in the file name, which is that of the segment's first record.
     pub first: Zxid,
     pub path: PathBuf,
 }
 
-/// Snapshots by name, newest first. Of two with the same zxid the plain one comes first.
+/// Lists the snapshots in `dir`, newest first. If two have the same zxid, the uncompressed one comes first.
 pub fn snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<SnapshotFile>> {
     let mut found: Vec<SnapshotFile> = names(disk, dir)?
         .into_iter()
@@ -136,7 +139,7 @@ pub fn snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<SnapshotFile>> {
     Ok(found)
 }
 
-/// Logs by name, oldest first.
+/// Lists the log segments in `dir`, oldest first.
 pub fn logs<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<LogFile>> {
     let mut found: Vec<LogFile> = names(disk, dir)?
         .into_iter()
@@ -146,14 +149,15 @@ pub fn logs<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<LogFile>> {
     Ok(found)
 }
 
-/// The logs that may hold transactions after `zxid`: the newest whose name is not greater,
-/// and all later ones (`FileTxnLog.getLogFiles`).
+/// Returns the segments that may contain transactions after `zxid` (`FileTxnLog.getLogFiles`).
+///
+/// These are the newest segment that starts at or before `zxid`, and all later ones.
 pub fn logs_after(logs: &[LogFile], zxid: Zxid) -> &[LogFile] {
     let older = logs.iter().take_while(|l| l.first <= zxid).count();
     logs.get(older.saturating_sub(1)..).unwrap_or(&[])
 }
 
-/// Names of the files in a folder.
+/// Lists the names of the files in `dir`, without subdirectories.
 pub fn names<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<String>> {
     let entries = disk.list(dir).map_err(|e| StorageError::io("cannot list", dir, &e))?;
     Ok(entries.into_iter().filter(|e| !e.is_dir).map(|e| e.name).collect())

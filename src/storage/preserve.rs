@@ -1,13 +1,17 @@
-//! Copies a member's history aside when it may hold acknowledged writes that the leader lacks.
+//! Saves a copy of a member's history when it may contain acknowledged writes that the leader lacks.
 //!
-//! The copy is `dataDir/before-promotion-<generation>` after a promotion, and `dataDir/before-resync-<zxid>` otherwise.
-//! It has the layout of a data directory, so `oxkeeper diff` and `oxkeeper dump` read it.
+//! The copy is named `dataDir/before-promotion-<generation>` after a standby site has been promoted, and
+//! `dataDir/before-resync-<zxid>` otherwise. It has the layout of a data directory, so `oxkeeper diff` and
+//! `oxkeeper dump` can read it.
 //!
 //! # Invariants
 //!
-//! * The copy is durable before this returns. Its `README` is written last; a copy without one is made anew.
-//! * A complete copy is never changed. One made before a promotion is never removed either.
-//! * Only the newest [`RESYNC_COPIES`] other copies are kept. An old one is removed only after the new one is complete.
+//! * A copy is durable by the time its path is returned.
+//! * The `README` of a copy is written last and marks it as complete. A copy without one is redone from
+//!   scratch.
+//! * A complete copy is never modified, and a `before-promotion-*` copy is never removed.
+//! * Only the newest [`RESYNC_COPIES`] `before-resync-*` copies are kept. An old one is removed only after
+//!   the new one is complete.
 
 use super::error::{Result, StorageError};
 use super::names::{self, Dirs};
@@ -23,18 +27,18 @@ const README: &str = "This server held these data when it met a leader that may 
 
 const RESYNC_PREFIX: &str = "before-resync-";
 
-/// The last line of a README numbers the copy. Zxids do not show which copy is older, because a member that follows a
-/// new ensemble starts again at a low one.
+/// Starts the last line of a `README`, which holds the sequence number of the copy. Zxids cannot be used to
+/// order the copies, because a member that follows a new ensemble starts again at a low zxid.
 const NUMBER_PREFIX: &str = "Copy number: ";
 
-/// Far more than a README of ours takes.
+/// Size limit for reading a `README`. The ones that Oxkeeper writes are much smaller.
 const README_BYTES: usize = 4096;
 
 pub(super) fn before_promotion<D: Disk>(disk: &D, dirs: &Dirs, generation: Generation) -> Result<PathBuf> {
     preserve(disk, dirs, dirs.data().join(format!("before-promotion-{generation}")), README)
 }
 
-/// Copies the history, which ends at `last`, and removes the oldest copies of this kind.
+/// Copies the history, which ends at `last`, to `before-resync-<last>` and removes the oldest such copies.
 pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Result<PathBuf> {
     let root = dirs.data().join(format!("{RESYNC_PREFIX}{:x}", last.0));
     let mut others =
@@ -46,16 +50,19 @@ pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Resul
          {NUMBER_PREFIX}{number}\n"
     );
     let root = preserve(disk, dirs, root, &text)?;
+    // Remove incomplete copies, and complete ones beyond the limit. The new copy counts towards the limit.
     for (age, (number, path)) in others.iter().rev().enumerate() {
         if number.is_none() || age + 1 >= RESYNC_COPIES {
-            // The new copy is safe, so a failure here must not stop the member. The next copy tries again.
+            // The new copy is already durable, so a failed removal must not stop the member. It is retried
+            // when the next copy is made.
             let _ = remove_copy(disk, path);
         }
     }
     Ok(root)
 }
 
-/// The `before-resync-*` directories with their numbers, oldest first. Incomplete ones have no number and come first.
+/// Lists the `before-resync-*` directories with their sequence numbers, oldest first. Incomplete copies have
+/// no number and come first.
 fn resync_copies<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<(Option<u64>, PathBuf)>> {
     let mut copies = Vec::new();
     for entry in disk.list(dirs.data())? {
@@ -63,7 +70,8 @@ fn resync_copies<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Vec<(Option<u64>,
         if entry.is_dir && zxid.is_some_and(|zxid| u64::from_str_radix(zxid, 16).is_ok()) {
             let root = dirs.data().join(&entry.name);
             let readme = root.join("README");
-            // A README that has been edited still marks a complete copy, which then counts as the oldest.
+            // If an operator has edited the number out of the README, the copy is still complete. It is
+            // treated as the oldest.
             let number = disk.exists(&readme)?.then(|| read_number(disk, &readme).unwrap_or(0));
             copies.push((number, root));
         }
@@ -77,9 +85,10 @@ fn read_number<D: Disk>(disk: &D, readme: &Path) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(NUMBER_PREFIX))?.parse().ok()
 }
 
-/// Removes a copy. If an operator has put something next to its `version-2`, that and the directory itself stay.
+/// Removes a copy. Files that an operator has placed next to its `version-2` are kept, and so is the
+/// directory that contains them.
 fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
-    // The README goes first, so that a crash cannot leave a partial copy that looks complete.
+    // Remove the README first, so that a crash cannot leave a partial copy that looks complete.
     let readme = root.join("README");
     if disk.exists(&readme)? {
         disk.remove(&readme)?;
@@ -95,11 +104,13 @@ fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
     disk.remove_dir(root)
 }
 
-/// Copies the newest snapshot and the logs after it to `root`, unless a complete copy is there already.
+/// Copies the newest snapshot and the logs after it to `root`, unless `root` already holds a complete copy.
 fn preserve<D: Disk>(disk: &D, dirs: &Dirs, root: PathBuf, text: &str) -> Result<PathBuf> {
-    let failed = |e| StorageError::io("cannot keep the old history in", &root, &e);
+    let failed = |e| StorageError::io("cannot save a copy of the old history in", &root, &e);
     let (readme, folder) = (root.join("README"), Dirs::new(&root, &root).snap());
     if disk.exists(&readme).map_err(failed)? {
+        // The previous attempt may have been killed after it renamed the README but before it synced the
+        // directory.
         let _name = disk.sync_dir(&root).map_err(failed)?;
         return Ok(root);
     }
@@ -107,12 +118,16 @@ fn preserve<D: Disk>(disk: &D, dirs: &Dirs, root: PathBuf, text: &str) -> Result
     let logs = names::logs(disk, &dirs.log())?;
     let logs = snapshot.as_ref().map_or(&logs[..], |snapshot| names::logs_after(&logs, snapshot.zxid));
     let mut files = snapshot.iter().map(|snapshot| &snapshot.path).chain(logs.iter().map(|log| &log.path));
+    // Discard any files from an interrupted attempt.
     disk.create_dir_all(&folder).and_then(|()| empty(disk, &folder)).map_err(failed)?;
     if let Err(e) = files.try_for_each(|file| copy(disk, file, &folder)) {
-        // Half a copy would keep the disk full. The first error is the one to tell.
+        // A partial copy would keep the disk full. If this cleanup fails too, the original error is still the
+        // one to report.
         let _ = empty(disk, &folder);
         return Err(failed(e));
     }
+    // The file contents are already synced. Sync the directory entries as well before the README declares the
+    // copy complete.
     for dir in [&folder, &root, dirs.data()] {
         let _names = disk.sync_dir(dir).map_err(failed)?;
     }

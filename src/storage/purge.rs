@@ -1,10 +1,10 @@
-//! Removes snapshots and logs that are no longer needed (`PurgeTxnLog`).
+//! Removes snapshots and logs that are no longer needed (ZooKeeper's `PurgeTxnLog`).
 //!
 //! # Invariants
 //!
-//! * At least [`MIN_KEPT`] valid snapshots stay, and every log that may hold a transaction behind
-//!   the oldest of them.
-//! * A crash at any point leaves a directory that recovers to the same state.
+//! * The newest [`MIN_KEPT`] valid snapshots are always kept, along with every log that may contain a
+//!   transaction after the oldest kept snapshot.
+//! * A crash at any point of a purge leaves a directory that recovers to the same state.
 
 use super::error::{Notice, Result, StorageError};
 use super::names::{self, Dirs};
@@ -12,7 +12,7 @@ use super::snapshot::find_valid;
 use crate::disk::Disk;
 use std::path::PathBuf;
 
-/// ZooKeeper keeps no fewer.
+/// The minimum number of snapshots to keep, as in ZooKeeper.
 pub const MIN_KEPT: usize = 3;
 
 /// Files that are no longer needed.
@@ -22,11 +22,14 @@ pub struct Outdated {
     pub logs: Vec<PathBuf>,
 }
 
-/// What may go when `keep` snapshots stay. Nothing is changed.
+/// Lists the files that can be removed if the newest `keep` valid snapshots are kept. Does not change
+/// anything.
 pub fn outdated<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Outdated> {
     let kept = find_valid(disk, &dirs.snap(), keep.max(MIN_KEPT))?;
     let Some(oldest) = kept.last() else { return Ok(Outdated::default()) };
     let logs = names::logs(disk, &dirs.log())?;
+    // The last segment that starts at or before the oldest kept snapshot may extend past that snapshot, so it
+    // is still needed.
     let needed = names::logs_after(&logs, oldest.zxid).first().map(|l| l.first);
     let old_logs = logs.iter().filter(|l| l.first < oldest.zxid && needed.is_some_and(|n| l.first < n));
     let snapshots = names::snapshots(disk, &dirs.snap())?;
@@ -37,14 +40,15 @@ pub fn outdated<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Outdated>
     })
 }
 
-/// Removes; returns a line for each file.
+/// Removes all files that the newest `keep` valid snapshots make obsolete. Returns a notice for each file.
 pub fn purge<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Vec<Notice>> {
     remove_all(disk, dirs, outdated(disk, dirs, keep)?)
 }
 
-/// Removes what [`outdated`] found; returns a line for each file.
+/// Removes the files that [`outdated`] listed. Returns a notice for each file.
 pub fn remove_all<D: Disk>(disk: &D, dirs: &Dirs, old: Outdated) -> Result<Vec<Notice>> {
-    // Snapshots go first: a snapshot without the logs behind it would promise too much.
+    // The snapshots are removed, and their directory synced, before any log is removed. Otherwise a crash
+    // could leave an old snapshot that looks usable although the logs that follow it are gone.
     let mut removed = remove(disk, &dirs.snap(), old.snapshots)?;
     removed.extend(remove(disk, &dirs.log(), old.logs)?);
     Ok(removed)
@@ -53,7 +57,8 @@ pub fn remove_all<D: Disk>(disk: &D, dirs: &Dirs, old: Outdated) -> Result<Vec<N
 fn remove<D: Disk>(disk: &D, dir: &std::path::Path, files: Vec<PathBuf>) -> Result<Vec<Notice>> {
     for path in &files {
         match disk.remove(path) {
-            // Somebody else purges at the same time (`oxkeeper purge` beside a server).
+            // Another purge has removed the file already. `oxkeeper purge` may run while the server is
+            // running.
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
             removed => removed.map_err(|e| StorageError::io("cannot remove", path, &e))?,
         }

@@ -1,13 +1,18 @@
-//! Damaged files of a member: moved out of the way, whole, before it learns everything anew from a leader.
+//! Moves the files of a damaged member out of the way before it fetches a snapshot from the leader.
 //!
-//! The set n of them lies in the folders `version-2.damaged-n` of `dataDir` and `dataLogDir`, with a file that says why.
-//! While it is moved, and until a leader's snapshot is installed, the file `relearn` of ours says so.
+//! The files of one incident form a numbered *set*. Set `n` is stored in the directories
+//! `version-2.damaged-<n>` under `dataDir` and `dataLogDir`, together with a file that gives the reason. The
+//! marker file `oxkeeper/relearn` exists from before the first file is moved until the leader's snapshot has
+//! been installed.
 //!
 //! # Invariants
 //!
-//! * Nothing moves before `relearn` is durable; a start that finds it completes what was begun.
-//! * Files are moved, not changed and not removed. A set is never added to: [`KEPT`] of them, then a person has to look.
-//! * While `relearn` is there an empty database is not to be trusted: the member may have promised what was set aside.
+//! * No file is moved before the marker is durable. If recovery finds the marker, it finishes the interrupted
+//!   move.
+//! * Files are only moved, never modified or removed, and a later incident never reuses an existing set. Once
+//!   there are [`KEPT`] sets, an operator has to intervene.
+//! * While the marker exists, an empty database must not be trusted, because the member may have acknowledged
+//!   transactions in the files that were set aside.
 
 use super::error::{Result, StorageError};
 use super::names::Dirs;
@@ -15,18 +20,18 @@ use crate::disk::Disk;
 use crate::limits::MARK_FILE_BYTES;
 use std::path::{Path, PathBuf};
 
-/// Sets that are kept at most: one that was damaged so often needs another disk.
+/// The maximum number of sets. A member that has been damaged this often needs a new disk.
 pub const KEPT: u32 = 3;
 
 pub(super) const MARKER: &str = "relearn";
 const REASON: &str = "reason.txt";
-/// Files of ours that describe the history, and are worth nothing without it.
+/// The files in the `oxkeeper` directory that describe the history and are meaningless without it.
 pub(super) const OURS: [&str; 4] = ["mark.0", "mark.1", "exact-from", super::committed::NAME];
 
-/// What the file `relearn` says.
+/// The contents of the marker file `relearn`.
 struct Relearn {
     set: u32,
-    /// All files of the set are in its folders.
+    /// Whether all files have been moved into the set's directories.
     moved: bool,
     reason: String,
 }
@@ -35,6 +40,7 @@ impl Relearn {
     fn encode(&self) -> Vec<u8> {
         let state = if self.moved { "moved" } else { "moving" };
         let mut text = format!("{state} {}\n{}\n", self.set, self.reason);
+        // `load` reads at most `MARK_FILE_BYTES`, so a long reason is truncated.
         while text.len() > MARK_FILE_BYTES {
             text.pop();
         }
@@ -63,7 +69,7 @@ impl Relearn {
         let bytes = disk.read_small(&path, MARK_FILE_BYTES).map_err(io)?;
         let said = Relearn::decode(&bytes);
         said.map(Some)
-            .ok_or_else(|| StorageError::damage(&path, 0, None, "the file names no set of damaged files"))
+            .ok_or_else(|| StorageError::damage(&path, 0, None, "the file does not name a valid set of damaged files"))
     }
 
     fn write<D: Disk>(&self, disk: &D, dirs: &Dirs) -> Result<()> {
@@ -72,11 +78,13 @@ impl Relearn {
         written.map(drop).map_err(|e| StorageError::io("cannot write", &path, &e))
     }
 
-    /// Moves what is not moved yet.
+    /// Moves all files that have not been moved yet, and records in the marker that the move is complete.
+    ///
+    /// Every step can be repeated, so recovery calls this again after a crash at any point.
     fn complete<D: Disk>(&mut self, disk: &D, dirs: &Dirs) -> Result<()> {
         let [snap, log] = folders(dirs, self.set);
         for (folder, parent) in [(&snap, dirs.data()), (&log, dirs.data_log())] {
-            let io = |e: std::io::Error| StorageError::io("cannot make", folder, &e);
+            let io = |e: std::io::Error| StorageError::io("cannot create", folder, &e);
             disk.create_dir_all(folder).map_err(io)?;
             let _named = disk.sync_dir(parent).map_err(io)?;
         }
@@ -86,12 +94,14 @@ impl Relearn {
         move_files(disk, &dirs.own(), &log, |name| OURS.contains(&name))?;
         move_files(disk, &dirs.log(), &log, |_| true)?;
         move_files(disk, &dirs.snap(), &snap, |_| true)?;
+        // This must be durable before new files are created in `version-2`. Otherwise the next recovery would
+        // move those into the set as well.
         self.moved = true;
         self.write(disk, dirs)
     }
 }
 
-/// Where a set lies: snapshots, logs.
+/// Returns the two directories of a set: the one for snapshots and the one for logs.
 fn folders(dirs: &Dirs, set: u32) -> [PathBuf; 2] {
     let name = format!("version-2.damaged-{set}");
     [dirs.data().join(&name), dirs.data_log().join(&name)]
@@ -104,31 +114,37 @@ fn move_files<D: Disk>(disk: &D, from: &Path, to: &Path, which: impl Fn(&str) ->
         let moved = disk.rename(&path, &to.join(&entry.name));
         moved.map_err(|e| StorageError::io("cannot set aside", &path, &e))?;
     }
+    // Sync the destination before the source, so that a file's removal from the source is not forced to disk
+    // ahead of its new name.
     for folder in [to, from] {
         let _names = disk.sync_dir(folder).map_err(|e| StorageError::io("cannot sync", folder, &e))?;
     }
     Ok(())
 }
 
-/// How many sets are kept.
+/// Returns the number of sets that exist.
 pub fn count<D: Disk>(disk: &D, dirs: &Dirs) -> u32 {
     let there = |set: &u32| folders(dirs, *set).iter().any(|f| disk.exists(f).unwrap_or(true));
     (1..=KEPT).filter(there).count() as u32
 }
 
-/// A number for one more set; none when [`KEPT`] are there.
+/// Returns an unused set number, or `None` if there are already [`KEPT`] sets.
 pub(super) fn free<D: Disk>(disk: &D, dirs: &Dirs) -> Option<u32> {
     (1..=KEPT).find(|set| folders(dirs, *set).iter().all(|f| disk.exists(f).is_ok_and(|there| !there)))
 }
 
-/// Moves everything that describes the history into the set, and says why. May be repeated where it found no room.
+/// Moves the logs, snapshots, epoch files and marks into the given set, and records `reason` there.
+///
+/// The call may be repeated if it fails because the disk is full.
 pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, set: u32, reason: &str) -> Result<()> {
     let mut relearn = Relearn { set, moved: false, reason: reason.to_owned() };
     relearn.write(disk, dirs)?;
     relearn.complete(disk, dirs)
 }
 
-/// Completes what a crash interrupted. True: what is there now is not to be trusted while it is empty.
+/// Finishes a move that a crash interrupted.
+///
+/// Returns whether the marker exists, in which case an empty database must not be trusted.
 pub(super) fn resume<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool> {
     let Some(mut relearn) = Relearn::load(disk, dirs)? else { return Ok(false) };
     if !relearn.moved {
@@ -137,7 +153,8 @@ pub(super) fn resume<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool> {
     Ok(true)
 }
 
-/// A leader's snapshot is installed: the member has a history again.
+/// Removes the marker. Call this once a leader's snapshot has been installed and the member has a database
+/// again.
 pub(super) fn learned<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     let path = dirs.own().join(MARKER);
     let io = |e: std::io::Error| StorageError::io("cannot remove", &path, &e);

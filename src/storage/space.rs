@@ -1,37 +1,39 @@
-//! Room on the medium: when growth is to be refused, and the reserve that lets deletes and
-//! closes be logged even then.
+//! Tracks free disk space and manages the reserve file.
 //!
-//! # Invariants
+//! When free space falls below a threshold, the disk counts as full and requests that would grow the database
+//! are refused. It counts as healthy again only above a second, higher threshold, so that the state does not
+//! flap.
 //!
-//! * The state changes with a distance between both limits, so that it does not flutter.
-//! * The reserve is given up only when the log could not grow otherwise, and is made again
-//!   only when the disk is good again.
+//! The reserve file holds back some space so that deletes and session closes can still be logged when the
+//! disk is completely full. It is removed only when the log cannot grow otherwise, and is recreated when
+//! space is available again.
 
 use super::names::Dirs;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::{DISK_FULL_BELOW, DISK_GOOD_FROM, DISK_RESERVE};
 use std::path::PathBuf;
 
-/// How the medium is.
+/// The state of the disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Health {
-    /// Everything is taken.
+    /// All writes are accepted.
     #[default]
     Good,
-    /// What makes the database grow is refused; all else goes on. Recovers by itself.
+    /// Writes that would grow the database are refused, and all others are accepted. The state returns to
+    /// `Good` when space is freed.
     Full,
-    /// A write or sync failed: nothing is promised any more.
+    /// A write or sync has failed. Nothing more is written or acknowledged.
     Failed,
 }
 
-/// Bounds of the policy, bytes; [`Room::default`] is the production's.
+/// Free-space thresholds and the size of the reserve file, in bytes. Production uses the defaults.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Room {
-    /// Full below so much.
+    /// The disk counts as full when less than this is free.
     pub full_below: u64,
-    /// Good again from so much.
+    /// A full disk counts as healthy again when at least this much is free.
     pub good_from: u64,
-    /// Size of the reserve.
+    /// Size of the reserve file.
     pub reserve: u64,
 }
 
@@ -41,48 +43,54 @@ impl Default for Room {
     }
 }
 
-/// Watches the medium of the log.
+/// Monitors free space on the file systems of the log and snapshot directories.
 pub struct Space<D: Disk> {
     disk: D,
     dirs: Dirs,
     room: Room,
     full: bool,
-    /// The log met a full medium, and there is still less room than makes it full.
+    /// Whether a log write has failed for lack of space, and free space has not recovered since.
     exhausted: bool,
+    /// Whether the reserve file exists.
     reserve: bool,
 }
 
 impl<D: Disk> Space<D> {
-    /// Starts as good; the first check tells.
+    /// Creates a monitor that assumes there is enough space until the first call to [`SpaceMonitor::check`].
     pub fn new(disk: D, dirs: Dirs, room: Room) -> Space<D> {
         let reserve = disk.exists(&dirs.own().join(RESERVE)).unwrap_or(false);
         Space { disk, dirs, room, full: false, exhausted: false, reserve }
     }
 
-    /// Is growth to be refused?
+    /// Returns whether writes that would grow the database should be refused.
     pub fn is_full(&self) -> bool {
         self.full
     }
 
-    /// Does the log have no room at all?
+    /// Returns whether the log itself has run out of space.
     pub fn is_exhausted(&self) -> bool {
         self.exhausted
     }
 
-    /// Checks both file systems and updates the state. If one cannot be queried, the state stays as it is.
-    /// One that reports no size has room until a write to it fails.
+    /// Queries both file systems and updates the state.
+    ///
+    /// If either query fails, the state is left unchanged. A file system that does not report its size is
+    /// assumed to have space until a write to it fails.
     pub fn check(&mut self) {
         let log = self.disk.space(&self.dirs.log());
         let snap = self.disk.space(&self.dirs.snap());
         let (Ok(log), Ok(snap)) = (log, snap) else { return };
         if log.is_none() && self.exhausted {
-            // Without a size, the only evidence that space was freed is that the reserve fits again.
+            // The file system does not report its size, so the only way to find out whether space has been
+            // freed is to try to recreate the reserve file.
             self.reserve = self.reserve || self.make_reserve().is_ok();
             if !self.reserve {
                 return;
             }
         }
         let free = log.into_iter().chain(snap).map(|space| space.free).min().unwrap_or(u64::MAX);
+        // While the reserve file is missing, the space that it needs does not count as free. Otherwise
+        // removing the file would look like a recovery, and recreating it could fill the disk again.
         let kept = if self.reserve { 0 } else { self.room.reserve };
         if self.full {
             self.full = free < self.room.good_from + kept;
@@ -95,13 +103,15 @@ impl<D: Disk> Space<D> {
         }
     }
 
-    /// Would the medium still be good with so many bytes less? Yes, if its size is unknown.
+    /// Returns whether the log's file system would still have `good_from` bytes free after `bytes` more were
+    /// allocated. Returns `true` if its size is unknown.
     pub fn has_room_for(&self, bytes: u64) -> bool {
         let free = self.disk.space(&self.dirs.log()).ok().flatten().map_or(u64::MAX, |s| s.free);
         free >= bytes.saturating_add(self.room.good_from)
     }
 
-    /// The log met a full medium: says so, and gives the reserve up. True if there was one.
+    /// Records that the log has run out of space, and removes the reserve file. Returns whether a reserve
+    /// file was removed.
     pub fn give_up_reserve(&mut self) -> bool {
         (self.full, self.exhausted) = (true, true);
         let had = self.reserve && self.disk.remove(&self.path()).is_ok();

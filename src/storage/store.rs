@@ -1,10 +1,13 @@
-//! One server's storage: append, roll, truncate, read back, snapshots, purge, and the latch.
+//! [`Storage`], through which a running server appends to its log, truncates it, reads it back, and writes,
+//! installs and purges snapshots.
 //!
 //! # Invariants
 //!
-//! * After the first failed write or sync every further promise is refused with that error.
-//! * "No room" before a sync changes nothing and does not latch: the same call may be repeated.
-//! * Marks are lowered, durably, before anything that they describe is removed.
+//! * After a write or sync has failed, every later operation on the log fails with the same error.
+//! * A write that fails because the disk is full is not fatal. It leaves the history unchanged and may be
+//!   retried. A failed sync of the log is fatal whatever its cause.
+//! * A truncation or a snapshot installation durably updates the marks before it removes data that they
+//!   cover.
 
 use super::error::{Notice, Result, StorageError, Trouble};
 use super::log::index::LogIndex;
@@ -21,17 +24,19 @@ use crate::disk::{Disk, Durable, Synced};
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
 
-/// Whether the files hold a database. An empty database and a missing one both end at [`Zxid::ZERO`].
+/// Whether the server has a database. The last zxid does not show this, because it is [`Zxid::ZERO`] both for
+/// an empty database and for a missing one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Database {
-    /// There is a snapshot, which may be the empty one of a new server.
+    /// A snapshot exists. It may be the empty snapshot of a new server.
     Present,
-    /// No usable snapshot exists and none may be created, because the server may have lost data: `db.autocreate` is off,
-    /// or the files are damaged or were set aside. A member has to get a snapshot from a leader before it votes.
+    /// There is no usable snapshot, and an empty one must not be created because the server may have lost
+    /// data. Either `db.autocreate` is off, or the files are damaged or have been set aside. The member must
+    /// fetch a snapshot from a leader before it votes.
     Missing,
 }
 
-/// The storage of a server, behind [`super::recover::recover`].
+/// The storage of a running server, as returned by [`super::recover::recover`].
 pub struct Storage<D: Disk> {
     disk: D,
     dirs: Dirs,
@@ -39,23 +44,25 @@ pub struct Storage<D: Disk> {
     log: LogWriter<D>,
     index: LogIndex,
     space: Space<D>,
+    /// The first fatal error. Once it is set, every later operation on the log returns it.
     latched: Option<StorageError>,
+    /// Bytes appended since free space was last checked.
     since_check: u64,
     damaged: Option<Damaged>,
     database: Database,
 }
 
-/// Files that are not to be touched before a leader is there to replace them.
+/// Damaged files, which stay untouched until a leader is available to replace them.
 struct Damaged {
-    /// Where they go then.
+    /// The number of the set that the files will be moved to (see [`set_aside`]).
     set: u32,
-    /// They are there.
+    /// Whether the files have been moved.
     moved: bool,
     reason: StorageError,
 }
 
 impl<D: Disk> Storage<D> {
-    /// Goes on behind `last`. For [`super::recover::recover`].
+    /// Creates a storage that appends after `last`. Used by [`super::recover::recover`].
     pub(super) fn new(
         disk: D,
         dirs: Dirs,
@@ -81,12 +88,15 @@ impl<D: Disk> Storage<D> {
         }
     }
 
-    /// Begins without a history, beside files that are damaged for this `reason`: nothing is written before
-    /// [`Storage::set_aside`]. The evidence stands for the nothing that this storage holds.
+    /// Creates a storage without a database, for a member whose files are damaged as described by `reason`.
+    ///
+    /// The damaged files stay in place, and the log cannot be written until [`Storage::set_aside`] has moved
+    /// them. The returned [`Synced`] lets the caller create the [`Durable`] values for the empty state.
     ///
     /// # Errors
     ///
-    /// The reason, if too many damaged files are kept already.
+    /// Returns `reason` with a different remedy if the maximum number of sets of damaged files has been
+    /// reached.
     pub fn beside_damage(
         disk: &D,
         dirs: &Dirs,
@@ -95,8 +105,8 @@ impl<D: Disk> Storage<D> {
     ) -> Result<(Storage<D>, Synced)> {
         let Some(set) = set_aside::free(disk, dirs) else {
             let cure = format!(
-                "{} sets of damaged files are kept already: check the disk, remove the folders version-2.damaged-*, and \
-                 start again; nothing was changed",
+                "{} sets of damaged files already exist, which is the maximum: check the disk, remove \
+                 the directories version-2.damaged-*, and restart the server; nothing was changed",
                 set_aside::KEPT
             );
             return Err(reason.cured_by(cure));
@@ -110,15 +120,18 @@ impl<D: Disk> Storage<D> {
         Ok((Storage { damaged: Some(Damaged { set, moved: false, reason }), ..storage }, evidence))
     }
 
-    /// Why the files cannot be used, while they are still in their place.
+    /// Returns the error that describes the damaged files, as long as they have not been set aside.
     pub fn damage(&self) -> Option<&StorageError> {
         self.damaged.as_ref().map(|damaged| &damaged.reason)
     }
 
-    /// Moves the damaged files away, and lets `begin` write the first ones in their place. To be repeated if there
-    /// was no room for that.
+    /// Moves the damaged files aside, then calls `begin` to create the first new files. Does nothing if there
+    /// is no damage.
+    ///
+    /// The call may be repeated if it fails because the disk is full.
     pub fn set_aside(&mut self, begin: impl FnOnce() -> Result<()>) -> Result<()> {
         if let Some(damaged) = &mut self.damaged {
+            // A retry must not move files again, because `begin` may already have created new ones.
             if !damaged.moved {
                 set_aside::set_aside(&self.disk, &self.dirs, damaged.set, &damaged.reason.to_string())?;
                 damaged.moved = true;
@@ -129,22 +142,21 @@ impl<D: Disk> Storage<D> {
         Ok(())
     }
 
-    /// Whether there is a database. A missing one becomes present when a snapshot is installed.
+    /// Returns whether there is a database. A missing database becomes present when a snapshot is installed.
     pub fn database(&self) -> Database {
         self.database
     }
 
-    /// Zxid of the last durable transaction.
+    /// Returns the zxid of the last durable transaction.
     pub fn last(&self) -> Zxid {
         self.log.last()
     }
 
-    /// Length of the live segment's file, 0 between two segments (`log_dir` sizes, `srvr`).
+    /// Returns the file size of the live segment including preallocated space, or 0 if no segment is open.
     pub fn live_file_size(&self) -> u64 {
         self.log.live_file_size()
     }
 
-    /// The directories.
     pub fn dirs(&self) -> &Dirs {
         &self.dirs
     }
@@ -153,7 +165,7 @@ impl<D: Disk> Storage<D> {
         &self.rules
     }
 
-    /// How the medium is.
+    /// Returns the state of the disk.
     pub fn health(&self) -> Health {
         match (&self.latched, self.space.is_full()) {
             (Some(_), _) => Health::Failed,
@@ -162,43 +174,49 @@ impl<D: Disk> Storage<D> {
         }
     }
 
-    /// Can the log go on, whether the database may grow or not?
+    /// Returns whether the log has space for more records. This can be true even while the disk counts as
+    /// full and the database may not grow.
     pub fn has_room(&self) -> bool {
         !self.space.is_exhausted()
     }
 
-    /// Keeps a text of ours beside the data, whole or not at all. Its failure does not latch: nothing
-    /// was promised by it.
+    /// Atomically writes `text` to the file `name` in the `oxkeeper` directory and returns its path.
+    ///
+    /// A failure is not fatal, because no acknowledgement depends on the file.
     pub fn keep(&self, name: &str, text: &str) -> Result<PathBuf> {
         let path = self.dirs.own().join(name);
         let kept = self.disk.replace(&path, text.as_bytes());
         kept.map(|_| path.clone()).map_err(|e| StorageError::io("cannot write", &path, &e))
     }
 
-    /// Copies the history aside, once for each generation; returns where it is.
+    /// Copies the history to `before-promotion-<generation>`, unless that copy exists, and returns its path.
     pub fn preserve(&self, generation: Generation) -> Result<PathBuf> {
         preserve::before_promotion(&self.disk, &self.dirs, generation)
             .map_err(StorageError::final_even_if_full)
     }
 
-    /// Copies the history aside, once for each zxid at which it ends; returns where it is.
+    /// Copies the history, which ends at `last`, to `before-resync-<last>`, unless that copy exists, and
+    /// returns its path.
     pub fn copy(&self, last: Zxid) -> Result<PathBuf> {
         preserve::before_resync(&self.disk, &self.dirs, last).map_err(StorageError::final_even_if_full)
     }
 
-    /// Saves transactions that are about to be removed from the log. A failure does not latch.
+    /// Saves a copy of transactions that are about to be removed from the log. A failure is not fatal.
     pub fn keep_tail<E: LogEntry>(&self, entries: &[E]) -> Result<PathBuf> {
         cut::keep_replaced(&self.disk, &self.dirs, entries)
     }
 
-    /// The zxid up to which the log was recorded as committed.
+    /// Returns the zxid up to which the log is recorded as committed, or zero if there is no record or it
+    /// lies beyond the end of the log.
     pub fn committed(&self) -> Zxid {
         committed::read(&self.disk, &self.dirs).filter(|zxid| *zxid <= self.last()).unwrap_or(Zxid::ZERO)
     }
 
-    /// Brings the durable marks up to date and records `committed`, both without a sync. Under a steady trickle of writes
-    /// the log is never idle, and the marks would otherwise lag by so many records that damage to one of them looks like
-    /// an interrupted write.
+    /// Updates the durable marks and records `committed`, without syncing either.
+    ///
+    /// A steady trickle of small writes never leaves the log idle, yet takes long to reach the byte count
+    /// that triggers an update of the marks. Without this call the marks would lag by many records, and
+    /// damage to one of those would look like an interrupted write.
     pub fn refresh(&mut self, committed: Option<Zxid>) -> Result<()> {
         if self.damaged.is_some() {
             return Ok(());
@@ -208,32 +226,37 @@ impl<D: Disk> Storage<D> {
                 s.log.marks().refresh()?;
             }
             let Some(zxid) = committed else { return Ok(()) };
+            // A quorum can commit a transaction before the local log has it, so cap the value at the end of
+            // the local log.
             committed::write(&s.disk, &s.dirs, zxid.min(s.last()))
                 .map_err(|e| StorageError::io("cannot write", &s.dirs.own().join(committed::NAME), &e))
         })
     }
 
-    /// The error that latched, if one did.
+    /// Returns the fatal error, if one has occurred.
     pub fn failure(&self) -> Option<&StorageError> {
         self.latched.as_ref()
     }
 
-    /// Looks at the room left. The caller does so now and then, and while it is full.
+    /// Checks free disk space and returns the new state. Call this periodically, in particular while the disk
+    /// is full.
     pub fn check_space(&mut self) -> Health {
         self.space.check();
         self.since_check = 0;
         self.health()
     }
 
-    /// Runs an operation unless latched; latches on its error if that is final.
+    /// Runs `work` unless a fatal error has occurred, and stores its error if that is fatal.
     fn guarded<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if let Some(e) = &self.latched {
             return Err(e.clone());
         }
         if self.damaged.is_some() {
-            return Err(StorageError::bug("the damaged files are still in their place"));
+            return Err(StorageError::bug("attempt to use the log before the damaged files were set aside"));
         }
         let result = work(self);
+        // A full disk and a request for missing history leave the storage usable. After any other error the
+        // state of the files is uncertain, so nothing more may be acknowledged.
         if let Err(e) = &result
             && !matches!(e.trouble, Trouble::Full | Trouble::Unavailable)
         {
@@ -242,8 +265,10 @@ impl<D: Disk> Storage<D> {
         result
     }
 
-    /// Appends encoded transactions (`Record::to_bytes`), in order: one write, one sync. Takes as
-    /// many from the front as [`crate::limits::LOG_BATCH_BYTES`] allow, at least one.
+    /// Appends encoded transactions (`Record::to_bytes`) in order, with one write and one sync.
+    ///
+    /// Takes as many transactions from the front of `batch` as fit in [`crate::limits::LOG_BATCH_BYTES`], and
+    /// always at least one. The result says how many were taken.
     pub fn append<E: LogEntry>(&mut self, batch: &[E]) -> Result<Appended> {
         self.guarded(|s| {
             let appended = s.log.append(batch, &mut s.space)?;
@@ -255,17 +280,21 @@ impl<D: Disk> Storage<D> {
         })
     }
 
-    /// What found no room is given up: nothing of it may come back. To be repeated if there is no room for that.
+    /// Abandons an append that failed because the disk was full, and removes any of its bytes that reached
+    /// the file so that recovery cannot find them.
+    ///
+    /// The call may be repeated if it also fails for lack of space.
     pub fn give_up(&mut self) -> Result<()> {
         self.guarded(|s| s.log.cut_rest())
     }
 
-    /// The next append opens a new segment.
+    /// Closes the live segment, so that the next append starts a new one.
     pub fn roll(&mut self) {
         self.log.roll();
     }
 
-    /// Makes the durable marks exact. At a clean end, and when the log has been idle.
+    /// Brings the durable marks up to date and syncs them. Called on a clean shutdown and when the log has
+    /// been idle.
     pub fn settle(&mut self) -> Result<()> {
         if !self.rules.log.force_sync || self.damaged.is_some() {
             return Ok(());
@@ -273,52 +302,66 @@ impl<D: Disk> Storage<D> {
         self.guarded(|s| s.log.marks().settle())
     }
 
-    /// Begins the snapshot of a state whose last transaction is `zxid`; `head` is the encoded
-    /// sessions and ACL table. The writer is independent of this storage and may run elsewhere.
+    /// Starts a snapshot of the state whose last transaction is `zxid`. `head` holds the encoded sessions and
+    /// ACL table.
+    ///
+    /// The returned writer does not borrow this storage and may be used on another thread.
     pub fn begin_snapshot(&self, zxid: Zxid, head: &[u8]) -> Result<SnapshotWriter<D>> {
         SnapshotWriter::begin(&self.disk, &self.dirs.snap(), zxid, head, self.rules.compression)
     }
 
-    /// Transactions behind `zxid`, in order. `zxid` itself must be in the logs, or just before
-    /// their first; otherwise [`Trouble::Unavailable`].
+    /// Returns an iterator over the transactions after `zxid`.
+    ///
+    /// `zxid` must be in the logs or directly precede their first transaction. Otherwise the iterator fails
+    /// with [`StorageErrorKind::Unavailable`].
     pub fn read_after(&self, zxid: Zxid) -> Result<LogIter<D>> {
         self.reader().after(zxid, self.last())
     }
 
-    /// Reads the logs beside this storage, from any thread; knows the places that it knows.
+    /// Returns a reader that can be used on any thread while this storage appends. It shares this storage's
+    /// log index.
     pub fn reader(&self) -> LogReader<D> {
         LogReader { disk: self.disk.clone(), dirs: self.dirs.clone(), index: self.index.clone() }
     }
 
-    /// The marks of the log's segments.
+    /// Returns the durable marks of the log segments.
     pub fn marks(&self) -> &[SegmentMark] {
         &self.log.marks_set().segments
     }
 
-    /// What the logs hold around `zxid`, for a learner that ends with it.
+    /// Locates `zxid` in the logs. The leader uses this to decide how to synchronize a learner whose history
+    /// ends at `zxid`.
     pub fn position(&self, zxid: Zxid) -> Result<LogPosition> {
         self.reader().position(self.marks(), zxid, self.last())
     }
 
-    /// Reads the database anew, behind a truncation: as a start would, but nothing is changed.
+    /// Loads the database into `loader` again after a truncation. This reads the files as recovery does, but
+    /// does not change them.
     pub fn reload<L: Loader>(&mut self, loader: &mut L) -> Result<Examined> {
         self.guarded(|s| examine_and_index(&s.disk, &s.dirs, &s.rules, loader, &s.index))
     }
 
-    /// Removes everything behind `to` from logs and snapshots; returns the zxid that history
-    /// ends with then (`to`, or the last one before it). The database must be recovered anew.
-    /// Refused as unavailable, with nothing changed, if what is left would not reach that point.
+    /// Removes all transactions after `to` from the logs, and all snapshots after `to`.
+    ///
+    /// Returns the zxid at which the history now ends: `to` itself, or the last transaction before it. The
+    /// caller must then rebuild the database with [`Storage::reload`].
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`StorageErrorKind::Unavailable`], without changing anything, if the remaining snapshots
+    /// and logs would not reach `to`.
     pub fn truncate(&mut self, to: Zxid) -> Result<Durable<Zxid>> {
         self.guarded(|s| {
             s.log.roll();
             let durable = truncate::truncate(&s.reader(), s.log.marks(), to)?;
+            // The index may point into removed data. Readers rebuild it as they go.
             s.index.retain(|_| false);
             s.log.restart(*durable.get());
             Ok(durable)
         })
     }
 
-    /// Puts a complete snapshot, received from a leader, in place of everything there is.
+    /// Finishes a snapshot that was received from the leader, and makes it replace the existing history.
     pub fn install(&mut self, writer: SnapshotWriter<D>, tail: install::Tail) -> Result<Durable<Zxid>> {
         self.guarded(|s| {
             s.log.roll();
@@ -330,8 +373,10 @@ impl<D: Disk> Storage<D> {
         })
     }
 
-    /// A leader's epoch is adopted, and with it everything that this member may have promised: no end of the log is
-    /// doubtful any more.
+    /// Durably clears the `doubtful` flag in the marks.
+    ///
+    /// Call this after adopting a leader's epoch. The member then holds that leader's history, so it no
+    /// longer matters whether recovery cut acknowledged transactions off the old log.
     pub fn adopted(&mut self) -> Result<()> {
         if !self.log.marks_set().doubtful {
             return Ok(());
@@ -342,8 +387,10 @@ impl<D: Disk> Storage<D> {
         })
     }
 
-    /// Keeps the newest `keep` valid snapshots and the logs that they need; returns what it removed.
+    /// Removes all files except the newest `keep` valid snapshots and the logs that they need. Returns a
+    /// notice for each removed file.
     pub fn purge(&mut self, keep: usize) -> Result<Vec<Notice>> {
+        // Damaged files must stay untouched until they are set aside.
         if self.damaged.is_some() {
             return Ok(Vec::new());
         }
@@ -351,6 +398,8 @@ impl<D: Disk> Storage<D> {
             let removed = purge::purge(&s.disk, &s.dirs, keep)?;
             let left = names::logs(&s.disk, &s.dirs.log())?;
             let stays = |name| left.iter().any(|l| l.first == name);
+            // The marks need not be written right away, because recovery ignores the marks of old segments
+            // that no longer exist.
             s.log.marks().change(|m| m.segments.retain(|g| stays(g.name)));
             s.index.retain(stays);
             Ok(removed)

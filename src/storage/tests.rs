@@ -1,4 +1,4 @@
-//! Storage as a whole, on a disk in memory.
+//! Tests of the storage layer as a whole, on an in-memory disk.
 
 mod corners;
 mod damaged;
@@ -14,7 +14,7 @@ use crate::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, 
 use crate::types::{Acl, StatPersisted, Zxid};
 use std::path::{Path, PathBuf};
 
-/// A database that is the list of its zxids; a snapshot keeps it as one node per zxid.
+/// A test database that consists of the list of applied zxids. Its snapshots have one node per zxid.
 #[derive(Default, Clone, PartialEq, Eq, Debug)]
 struct List {
     zxids: Vec<i64>,
@@ -184,12 +184,12 @@ fn a_torn_tail_is_cut_and_damage_below_the_mark_is_refused() {
     append(&mut r.storage, 1..=4);
     let end = r.storage.live_file_size();
     r.storage.settle().unwrap();
-    // Behind the mark: the rest of a write that a crash interrupted.
+    // Garbage after the marked offset looks like a write that a crash interrupted.
     disk.damage(&at("log.1"), |f| f[16 + 4 * 49 + 3] = 9);
     let (list, r) = open(&disk).unwrap();
     assert_eq!((list.zxids.len(), r.notices.len()), (4, 1), "{:?}", r.notices);
     assert!(disk.open_read(&at("log.1")).unwrap().len().unwrap() < end, "cut");
-    // Below it: damage, even in the last record.
+    // An invalid record before the marked offset is damage, even if it is the last record.
     disk.damage(&at("log.1"), |f| f[16 + 3 * 49 + 20] ^= 1);
     let e = open(&disk).map(|_| ()).unwrap_err();
     assert_eq!(e.place.as_ref().map(|p| (p.offset, p.zxid)), Some((16 + 3 * 49, Some(Zxid(4)))), "{e}");
@@ -276,7 +276,7 @@ fn logs_without_a_snapshot_need_the_operators_word() {
     let mut list = List::default();
     recover(&disk, &dirs(), &Rules { trust_empty_snapshot: true, ..rules() }, &mut list).unwrap();
     assert_eq!(list.zxids, [1, 2]);
-    assert_eq!(open(&disk).unwrap().0.zxids, [1, 2], "the word was for one start, and one is enough");
+    assert_eq!(open(&disk).unwrap().0.zxids, [1, 2], "snapshot.trust.empty is needed for the first start only");
 }
 
 #[test]
@@ -300,11 +300,12 @@ fn a_failed_sync_latches_and_the_record_is_never_promised() {
     disk.fail_at(disk.ops() + 2, Fault::Io, false);
     assert_eq!(r.storage.append(&batch([2])).unwrap_err().trouble, Trouble::Failed);
     assert_eq!(r.storage.health(), Health::Failed);
-    assert!(r.storage.append(&batch([2])).is_err(), "latched although the disk is well again");
+    assert!(r.storage.append(&batch([2])).is_err(), "the failure is permanent even though the disk works again");
     assert_eq!(r.storage.last(), Zxid(1));
 }
 
-/// The process starts anew on the system that saw the sync fail: what that shows of the record is not on the medium.
+/// The server restarts without a reboot after a failed sync. The page cache still shows the record, but the
+/// record is not on disk.
 #[test]
 fn what_a_failed_sync_left_is_written_again_before_it_is_promised() {
     for marks_are_there in [true, false] {
@@ -320,7 +321,7 @@ fn what_a_failed_sync_left_is_written_again_before_it_is_promised() {
             }
         }
         let (list, r) = open(&disk).unwrap();
-        assert_eq!(list.zxids, [1, 2], "the system still shows it");
+        assert_eq!(list.zxids, [1, 2], "the record is still in the page cache");
         drop(r);
         let disk = disk.crash_losing_all();
         assert_eq!(open(&disk).unwrap().0.zxids, [1, 2], "recovery said that it is durable");
@@ -444,7 +445,7 @@ fn without_force_sync_an_interrupted_write_is_cut_as_well() {
     recover(&torn, &dirs(), &rules, &mut list).unwrap();
     assert_eq!(list.zxids, [1, 2, 3]);
     torn.damage(&at("log.1"), |f| f.fill(0));
-    assert_eq!(open(&torn).unwrap().0.zxids, [0; 0], "nothing was promised to be durable");
+    assert_eq!(open(&torn).unwrap().0.zxids, [0; 0], "without syncs nothing is known to be durable");
 }
 
 #[test]

@@ -1,9 +1,7 @@
-//! Looks at single files of a data directory, whole and without changing them (`oxkeeper fsck`).
+//! Verifies individual logs and snapshots for `oxkeeper fsck`, without changing them.
 //!
-//! # Invariants
-//!
-//! * Every record is read, verified by its checksum and decoded; the first flaw is named.
-//! * Cost is one pass over the file.
+//! A file is checked in a single pass. Each record is verified against its checksum and decoded, and the
+//! first problem is reported.
 
 use super::error::{Result, StorageError};
 use super::log::follows;
@@ -17,48 +15,50 @@ use crate::txn;
 use crate::types::Zxid;
 use std::path::Path;
 
-/// What is wrong with a file, if anything.
+/// The result of verifying one file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Finding {
-    /// Nothing.
+    /// The file is intact.
     Whole,
-    /// An interrupted write; a start passes over it. Says what.
+    /// A write to the file was interrupted, which recovery tolerates. The string describes what was found.
     Interrupted(String),
-    /// Bytes are not what was written.
+    /// The file is corrupt or lacks transactions.
     Damaged(StorageError),
 }
 
-/// A log file.
+/// The result of verifying a log segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogReport {
-    /// Whole transactions from the start of the file.
+    /// Number of valid transactions before the first problem.
     pub transactions: u64,
-    /// Zxid of the first of them.
+    /// Zxid of the first valid transaction.
     pub first: Option<Zxid>,
-    /// Zxid of the last of them.
+    /// The highest zxid among the valid transactions.
     pub last: Option<Zxid>,
-    /// Bytes up to behind the last of them.
+    /// Offset of the end of the last valid transaction.
     pub used: u64,
     /// Length of the file.
     pub len: u64,
-    /// A later transaction that is whole but hidden behind a flaw.
+    /// The zxid of the first valid record that follows invalid data, if there is one.
     pub hidden: Option<Zxid>,
-    /// Between these two none is in the file, but a snapshot holds what they did; the last such gap.
+    /// The last gap in the file that a snapshot covers, given as the zxids before and after the gap.
     pub bridged: Option<(Zxid, Zxid)>,
-    /// What is wrong.
     pub finding: Finding,
 }
 
+/// The result of verifying a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SnapshotReport {
-    /// What stands in it, if it is whole.
+    /// A summary of the snapshot, if it is intact.
     pub info: Option<SnapshotInfo>,
-    /// What is wrong.
     pub finding: Finding,
 }
 
-/// Reads a log file. `progress` is told the position now and then. `snapshots` are the zxids of whole
-/// ones: a learner of ZooKeeper's that is sent a snapshot goes on behind it in the log file that it had.
+/// Verifies a log segment, and calls `progress` periodically with the current offset.
+///
+/// `snapshots` holds the zxids of the intact snapshots. A gap in the log is not damage if one of them covers
+/// it: a ZooKeeper learner that receives a snapshot from its leader keeps appending to the segment that it
+/// already had open.
 pub fn verify_log<D: Disk>(
     disk: &D,
     path: &Path,
@@ -80,11 +80,11 @@ pub fn verify_log<D: Disk>(
         next > last && snapshots.iter().any(|s| *s >= last && (*s >= next || follows(*s, next)))
     };
     while let Some(entry) = reader.next_entry()? {
-        // ZooKeeper's followers may log again what they had logged: none of that is missing.
+        // A ZooKeeper follower may log a transaction a second time. Such a step backwards is not a gap.
         let again = report.first <= Some(entry.zxid) && Some(entry.zxid) <= report.last;
         if let Some(last) = report.last.filter(|l| !follows(*l, entry.zxid) && !again) {
             if !bridges(last, entry.zxid) {
-                let what = format!("transactions are missing behind {last}");
+                let what = format!("transactions are missing after {last}");
                 report.finding =
                     Finding::Damaged(StorageError::damage(path, entry.offset, Some(entry.zxid), what));
                 return Ok(report);
@@ -109,6 +109,7 @@ pub fn verify_log<D: Disk>(
     Ok(report)
 }
 
+/// Classifies the file by its header and by the bytes after its last valid record.
 fn judge_end<F: crate::disk::DiskFile>(
     reader: &SegmentReader<F>,
     path: &Path,
@@ -121,29 +122,29 @@ fn judge_end<F: crate::disk::DiskFile>(
     let damaged = |what: String| Finding::Damaged(StorageError::damage(path, end.offset, next, what));
     report.hidden = behind.first.map(|h| h.zxid);
     report.finding = match (reader.header(), end.flaw, behind.first) {
-        (HeaderState::Foreign, ..) => damaged("the file is no transaction log: wrong magic".into()),
+        (HeaderState::Foreign, ..) => damaged("the file is not a transaction log: wrong magic number".into()),
         (_, flaw, Some(h)) => {
-            let why = flaw.map_or("zeros stand where a record should", |f| f.text());
-            damaged(format!("{why}, but {} at offset {} is whole", h.zxid, h.offset))
+            let why = flaw.map_or("found zeros instead of a record", |f| f.text());
+            damaged(format!("{why}, but the valid transaction {} follows at offset {}", h.zxid, h.offset))
         }
-        (HeaderState::Empty, ..) => Finding::Interrupted("it is empty".into()),
-        (HeaderState::Torn, ..) => Finding::Interrupted("its header is not complete".into()),
+        (HeaderState::Empty, ..) => Finding::Interrupted("the file is empty".into()),
+        (HeaderState::Torn, ..) => Finding::Interrupted("the file header is incomplete".into()),
         (HeaderState::Good, None, None) if !behind.dirty => Finding::Whole,
         (HeaderState::Good, ..) => {
-            Finding::Interrupted(format!("an interrupted write lies behind offset {}", end.offset))
+            Finding::Interrupted(format!("the data after offset {} is left over from an interrupted write", end.offset))
         }
     };
     Ok(())
 }
 
-/// Reads a snapshot. `visitor` may build a tree of it, to see that it is one.
+/// Verifies a snapshot. `visitor` may build a tree from the nodes to check that they are consistent.
 pub fn verify_snapshot<D: Disk, V: SnapshotVisitor>(
     disk: &D,
     snapshot: &SnapshotFile,
     visitor: &mut V,
 ) -> Result<SnapshotReport> {
     if !looks_valid(disk, &snapshot.path, snapshot.compression)? {
-        let finding = Finding::Interrupted("it is not complete".into());
+        let finding = Finding::Interrupted("the file is incomplete".into());
         return Ok(SnapshotReport { info: None, finding });
     }
     Ok(match read_snapshot(disk, snapshot, visitor) {

@@ -1,9 +1,12 @@
-//! Bytes of transactions (`SerializeUtils.deserializeTxn`, `TxnLogEntry`).
+//! Encodes and decodes transactions (ZooKeeper's `SerializeUtils.deserializeTxn` and `TxnLogEntry`).
+//!
+//! The decoder also accepts two legacy forms: the `CreateTxnV0` of ZooKeeper 3.3, which lacks the last field
+//! of a create, and the session close of 3.5, which has no body.
 //!
 //! # Invariants
 //!
-//! * Decoding is bounded by the entry's own length; an unknown type is an error, never skipped.
-//! * A create without its last field is 3.3's `CreateTxnV0`; a close without a body is 3.5's.
+//! * The time and memory needed to decode an entry are bounded by its length.
+//! * An unknown transaction type is an error and is never skipped.
 
 use super::{CreateTxn, DIGEST_VERSION, Record, SubTxn, Txn, TxnDigest, TxnHeader, kind};
 use crate::jute::records::{read_acls, write_acls};
@@ -13,16 +16,16 @@ use crate::types::Zxid;
 use bytes::Bytes;
 use std::fmt;
 
-/// Why bytes are no transaction.
+/// The reason why a transaction could not be decoded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TxnError {
-    /// A field cannot be read.
+    /// A field is truncated or invalid.
     Jute(JuteError),
-    /// The type number is not one of ours.
+    /// The transaction type is unknown.
     UnknownKind(i32),
-    /// A multi inside a multi, or a part that may not stand in one.
+    /// A multi contains a part of a type that is not allowed there, such as another multi.
     BadPart(i32),
-    /// More parts than [`MULTI_OPS`].
+    /// A multi has more than [`MULTI_OPS`] parts.
     TooManyParts(i32),
 }
 
@@ -38,14 +41,14 @@ impl fmt::Display for TxnError {
             TxnError::Jute(e) => e.fmt(f),
             TxnError::UnknownKind(k) => write!(f, "unknown transaction type {k}"),
             TxnError::BadPart(k) => write!(f, "transaction type {k} cannot be part of a multi"),
-            TxnError::TooManyParts(n) => write!(f, "a multi of {n} parts is beyond the bound of {MULTI_OPS}"),
+            TxnError::TooManyParts(n) => write!(f, "a multi has {n} operations, which exceeds the limit of {MULTI_OPS}"),
         }
     }
 }
 
 impl std::error::Error for TxnError {}
 
-/// Appends header, body and digest.
+/// Appends the encoded header, body and digest of `record` to `out`.
 pub fn encode<S: Buffer + ?Sized>(record: &Record, out: &mut S) {
     let h = &record.header;
     let mut b = [0u8; 32];
@@ -63,7 +66,7 @@ pub fn encode<S: Buffer + ?Sized>(record: &Record, out: &mut S) {
     }
 }
 
-/// Appends a body alone (parts of a multi are framed so).
+/// Appends only the body of a transaction to `out`. The parts of a multi are encoded this way.
 pub fn encode_body<S: Buffer + ?Sized>(txn: &Txn, out: &mut S) {
     let mut w = Writer::new(out);
     match txn {
@@ -115,7 +118,7 @@ fn create_head<S: Sink + ?Sized>(w: &mut Writer<'_, S>, c: &CreateTxn) {
     write_acls(w, &c.acl);
 }
 
-/// Decodes one log entry: header, body and, when bytes are left, the digest.
+/// Decodes a log entry: the header, the body and, if enough bytes remain, the digest.
 pub fn decode(bytes: &[u8]) -> Result<Record, TxnError> {
     let mut r = Reader::new(bytes);
     let header = header(&mut r)?;
@@ -123,25 +126,29 @@ pub fn decode(bytes: &[u8]) -> Result<Record, TxnError> {
     Ok(Record { header, txn, digest: digest(&mut r)? })
 }
 
-/// As [`decode`], but the parts of a multi of more than `most` are only checked, and come apart from it. That needs no
-/// memory for them.
+/// Like [`decode`], but defers the parts of a multi that has more than `most` of them.
+///
+/// Those parts are validated without being kept. The returned record then holds an empty multi, and the
+/// caller decodes the parts in batches from the returned [`UnreadParts`].
 #[inline]
 pub fn decode_lazily(bytes: &Bytes, most: usize) -> Result<(Record, Option<Box<UnreadParts>>), TxnError> {
     let mut r = Reader::new(bytes);
     let header = header(&mut r)?;
     let count = if header.kind == kind::MULTI { usize::try_from(r.clone().i32()?).unwrap_or(0) } else { 0 };
+    // A multi with too many parts also takes this path, so that `body` reports the error.
     if count <= most || count > MULTI_OPS {
         let txn = body(header.kind, &mut r, false)?;
         return Ok((Record { header, txn, digest: digest(&mut r)? }, None));
     }
     r.i32()?;
     let unread = UnreadParts { bytes: bytes.slice_ref(r.rest()), left: count };
+    // Validate every part now. `UnreadParts::read` then cannot fail, and the reader ends up at the digest.
     (0..count).try_for_each(|_| part(&mut r).map(drop))?;
     let txn = Txn::Multi(Vec::with_capacity(count));
     Ok((Record { header, txn, digest: digest(&mut r)? }, Some(Box::new(unread))))
 }
 
-/// Parts of a multi that are known to be readable.
+/// The parts of a multi that have been validated but not yet decoded.
 #[derive(Debug)]
 pub struct UnreadParts {
     bytes: Bytes,
@@ -149,15 +156,15 @@ pub struct UnreadParts {
 }
 
 impl UnreadParts {
-    /// How many there are.
+    /// Returns the number of parts that remain.
     pub fn left(&self) -> usize {
         self.left
     }
 
-    /// Moves up to `most` of them behind `into`.
+    /// Decodes up to `most` parts and appends them to `into`.
     pub fn read(&mut self, most: usize, into: &mut Vec<SubTxn>) {
         let (mut r, count) = (Reader::new(&self.bytes), most.min(self.left));
-        into.extend((0..count).map(|_| part(&mut r).expect("it was read once before")));
+        into.extend((0..count).map(|_| part(&mut r).expect("decode_lazily has validated every part")));
         (self.bytes, self.left) = (self.bytes.slice_ref(r.rest()), self.left - count);
     }
 }
@@ -178,11 +185,12 @@ fn digest(r: &mut Reader<'_>) -> Result<Option<TxnDigest>, JuteError> {
     Ok(if r.remaining() >= 12 { Some(TxnDigest { version: r.i32()?, digest: r.i64()? }) } else { None })
 }
 
-/// Decodes a body alone.
+/// Decodes a transaction body of the given type, without a header or digest.
 pub fn decode_body(kind: i32, bytes: &[u8]) -> Result<Txn, TxnError> {
     body(kind, &mut Reader::new(bytes), false)
 }
 
+/// Decodes a body of type `k`. `part` is true inside a multi, where another multi is not allowed.
 fn body(k: i32, r: &mut Reader<'_>, part: bool) -> Result<Txn, TxnError> {
     Ok(match k {
         kind::CREATE_SESSION => Txn::CreateSession { timeout: r.i32()? },
@@ -221,8 +229,9 @@ fn head(r: &mut Reader<'_>) -> Result<Head, JuteError> {
     Ok((path(r)?, r.buffer()?.map(Bytes::copy_from_slice), read_acls(r)?))
 }
 
-/// A create whose last field is missing is `CreateTxnV0`: the digest cannot follow it,
-/// since logs of that age have none.
+/// Decodes a create. If `v0_allowed` is set and the last field is missing, the record is a `CreateTxnV0`.
+///
+/// A digest cannot be mistaken for that field, because logs from ZooKeeper 3.3 have no digests.
 fn create(r: &mut Reader<'_>, v0_allowed: bool) -> Result<Txn, TxnError> {
     let (path, data, acl) = head(r)?;
     let ephemeral = r.bool()?;
@@ -230,8 +239,11 @@ fn create(r: &mut Reader<'_>, v0_allowed: bool) -> Result<Txn, TxnError> {
     Ok(Txn::Create(CreateTxn { path, data, acl, ephemeral, parent_cversion }))
 }
 
-/// The list is absent in logs of 3.5 and older: nothing follows the header, or only the
-/// digest, whose version cannot be mistaken for a count (two paths need more bytes).
+/// Decodes a session close, whose list of paths is optional.
+///
+/// Without a list, the header is followed by nothing or by the 12-byte digest. The digest starts with its
+/// version, 2, which looks like the count of a list. There is no ambiguity, because a list of two paths needs
+/// more than 12 bytes.
 fn close_session(r: &mut Reader<'_>) -> Result<Txn, TxnError> {
     let only_digest = r.remaining() == 12 && r.clone().i32()? == DIGEST_VERSION;
     if r.is_empty() || only_digest {
@@ -245,6 +257,7 @@ fn multi(r: &mut Reader<'_>) -> Result<Txn, TxnError> {
     if usize::try_from(n).is_ok_and(|n| n > MULTI_OPS) {
         return Err(TxnError::TooManyParts(n));
     }
+    // `Reader::vector` can only return a `JuteError`, so any other error is passed out through this variable.
     let mut failure = None;
     let parts = r.vector(|r| {
         let kind = r.clone().i32()?;
@@ -252,7 +265,7 @@ fn multi(r: &mut Reader<'_>) -> Result<Txn, TxnError> {
             TxnError::Jute(e) => e,
             other => {
                 failure = Some(other);
-                JuteError::Value("type of a part", i64::from(kind))
+                JuteError::Value("type of a multi part", i64::from(kind))
             }
         })
     });

@@ -1,44 +1,47 @@
-//! How long the records of a snapshot are, told from a beginning of their bytes: for whoever takes
-//! them from a connection, where the end may not have come yet.
+//! Determines the length of a snapshot record from a prefix of its bytes.
+//!
+//! A learner receives a snapshot as a byte stream without framing. It uses these functions to find out
+//! whether a record has arrived completely before decoding it.
 //!
 //! # Invariants
 //!
-//! * A record that is said to be whole is decoded from exactly so many bytes.
-//! * What is missing is never less than one byte: asking again without more bytes is pointless.
+//! * If a record is reported as complete with `n` bytes, its decoder consumes exactly `n` bytes.
+//! * If more bytes are requested, the number is greater than the number available, so a caller always waits
+//!   for new input before it tries again.
 
 use super::snapshot::{END_MARK, encode_signature};
 
-/// How many bytes the record at the front has.
+/// The length of the record at the start of a buffer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Measure {
-    /// So many, and all of them are there.
+    /// The record is complete and has this many bytes.
     Whole(usize),
-    /// At least so many, and they are not all there yet.
+    /// The record is incomplete and has at least this many bytes in total.
     More(usize),
-    /// No record begins here.
+    /// The bytes are not a valid record. The string gives the reason.
     Bad(String),
 }
 
-/// Walks over the fields of a record.
+/// Steps over the fields of a record. The position may move past the end of the available bytes.
 struct Cursor<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
 impl Cursor<'_> {
-    /// The count or length that stands here; null counts as nothing, as in Java's loops.
+    /// Reads a count or length. A null length (-1) counts as 0, as it does in ZooKeeper's loops.
     fn length(&mut self) -> Result<usize, Measure> {
         let field = self.bytes.get(self.at..).and_then(|rest| rest.first_chunk::<4>());
         let Some(field) = field else { return Err(Measure::More(self.at + 4)) };
         let n = i32::from_be_bytes(*field);
         self.at += 4;
         if n < -1 {
-            return Err(Measure::Bad(format!("an impossible length of {n}")));
+            return Err(Measure::Bad(format!("invalid length {n}")));
         }
         Ok(usize::try_from(n).unwrap_or(0))
     }
 
-    /// A string or buffer.
+    /// Skips a length-prefixed string or buffer.
     fn text(&mut self) -> Result<(), Measure> {
         self.at += self.length()?;
         Ok(())
@@ -56,6 +59,7 @@ impl Cursor<'_> {
     fn node(&mut self) -> Result<(), Measure> {
         const ACL_AND_STAT: usize = 8 + 60;
         self.text()?;
+        // The end marker is only a path, without the other fields of a node.
         if self.bytes.get(4..self.at) == Some(END_MARK.as_bytes()) {
             return Ok(());
         }
@@ -74,26 +78,27 @@ fn measure(bytes: &[u8], from: usize, walk: impl FnOnce(&mut Cursor<'_>) -> Resu
     }
 }
 
-/// The count in front of sessions and of the ACL table.
+/// Measures the count that precedes the sessions and the ACL table.
 pub fn count(bytes: &[u8]) -> Measure {
     measure(bytes, 0, |cursor| cursor.length().map(drop))
 }
 
+/// Measures a session, which consists of its id and its timeout.
 pub fn session(bytes: &[u8]) -> Measure {
     measure(bytes, 12, |_| Ok(()))
 }
 
-/// An entry of the ACL table.
+/// Measures an entry of the ACL table.
 pub fn acl(bytes: &[u8]) -> Measure {
     measure(bytes, 8, |cursor| cursor.access_list())
 }
 
-/// A node, or the end mark.
+/// Measures a node or the end marker.
 pub fn node(bytes: &[u8]) -> Measure {
     measure(bytes, 0, |cursor| cursor.node())
 }
 
-/// The signature behind the end mark, which has one form only.
+/// Measures the signature that follows the end marker, and checks that it has the expected value.
 pub fn signature(bytes: &[u8]) -> Measure {
     let mut expected = Vec::new();
     encode_signature(&mut expected);
@@ -102,7 +107,7 @@ pub fn signature(bytes: &[u8]) -> Measure {
     } else if expected.starts_with(bytes) {
         Measure::More(expected.len())
     } else {
-        Measure::Bad("its signature is missing".to_owned())
+        Measure::Bad("the signature at the end of the snapshot is missing".to_owned())
     }
 }
 
@@ -112,7 +117,8 @@ mod tests {
     use super::*;
     use crate::types::{Acl, StatPersisted};
 
-    /// Every beginning of a record says that more is needed, the whole one its length.
+    /// Asserts that every proper prefix of `record` is reported as incomplete, and the whole record as
+    /// complete.
     fn measured(record: &[u8], measure: fn(&[u8]) -> Measure) {
         for end in 0..record.len() {
             match measure(&record[..end]) {
@@ -153,7 +159,7 @@ mod tests {
         assert!(matches!(count(&[0xff, 0xff, 0xff, 0xf0]), Measure::Bad(_)));
         assert!(matches!(node(&[0x80, 0, 0, 0, 0]), Measure::Bad(_)));
         assert!(matches!(signature(b"\0\0\0\x0aBenWasThere"), Measure::Bad(_)));
-        assert_eq!(count(&[0xff; 4]), Measure::Whole(4), "null counts as nothing");
+        assert_eq!(count(&[0xff; 4]), Measure::Whole(4), "a null count is read as 0");
         assert_eq!(node(&[0x7f, 0xff, 0xff, 0xff]), Measure::More(0x7fff_ffff + 8));
     }
 }

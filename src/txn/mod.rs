@@ -1,10 +1,11 @@
-//! Transactions: header, bodies, multi, digest; their bytes in logs and proposals.
+//! Transactions, and their encoding in the transaction log and in proposals.
 //!
 //! # Invariants
 //!
-//! * What Java wrote is read back to the same bytes (but for the two forms that Java
-//!   itself upgrades: `CreateTxnV0` and a close without its list).
-//! * A transaction is complete: applying it needs the tree and nothing else.
+//! * Decoding a transaction that ZooKeeper wrote and encoding it again yields the same bytes. The exceptions
+//!   are two legacy forms that ZooKeeper itself upgrades: `CreateTxnV0`, and a session close without a list
+//!   of paths.
+//! * A transaction is self-contained: applying it needs nothing but the tree.
 
 mod codec;
 pub mod measure;
@@ -16,22 +17,23 @@ use crate::limits::CLOSE_PATHS_BYTES;
 use crate::types::{Acl, Zxid};
 use bytes::Bytes;
 
-/// `TxnHeader`: whose transaction, its zxid and the leader's wall time.
+/// ZooKeeper's `TxnHeader`, which identifies a transaction and the request that caused it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct TxnHeader {
-    /// Session that asked, 0 for the server's own deletes of container and TTL nodes.
+    /// The session that sent the request, or 0 when the server itself deletes a container or TTL node.
     pub client_id: i64,
-    /// The client's xid.
+    /// The xid of the client's request.
     pub cxid: i32,
-    /// Its place in history.
+    /// The transaction's position in the history.
     pub zxid: Zxid,
-    /// Leader's wall clock, ms since 1970: becomes ctime and mtime.
+    /// The leader's wall-clock time in milliseconds since the Unix epoch. It becomes the `ctime` or `mtime`
+    /// of the affected nodes.
     pub time: i64,
-    /// Type as in the log: an op code, or -1 for a failed operation.
+    /// The transaction type: an op code, or -1 for a failed operation (see [`kind`]).
     pub kind: i32,
 }
 
-/// Transaction type numbers (op codes; `ZooDefs.OpCode`).
+/// Transaction types, which are the op codes from `ZooDefs.OpCode`.
 pub mod kind {
     pub const ERROR: i32 = -1;
     pub const CREATE: i32 = 1;
@@ -49,23 +51,27 @@ pub mod kind {
     pub const CLOSE_SESSION: i32 = -11;
 }
 
-/// What a create makes.
+/// The body of a transaction that creates a znode.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct CreateTxn {
-    /// Full path, sequence number included.
+    /// The full path, including the sequence number of a sequential node.
     pub path: String,
-    /// Data; null is kept apart from empty.
+    /// The node's data. `None` is Java's null, which is distinct from empty data.
     pub data: Option<Bytes>,
-    /// ACL after fix-up.
+    /// The ACL after validation and expansion of `auth` entries (ZooKeeper's `fixupACL`).
     pub acl: Vec<Acl>,
-    /// Owned by the header's session?
+    /// Whether the node is ephemeral. Its owner is the session in the transaction header.
     pub ephemeral: bool,
-    /// The parent's stored child version after this create; -1 in logs of 3.3: current + 1.
+    /// The parent's `cversion` after this create. In logs from ZooKeeper 3.3 it is -1, which means that the
+    /// current value is incremented.
     pub parent_cversion: i32,
 }
 
-/// What the end of a session names of its ephemerals: from [`CLOSE_PATHS_BYTES`] on the rest
-/// goes unnamed. Whoever applies it deletes all of them.
+/// Returns the ephemeral paths to list in a session's close transaction.
+///
+/// The list ends once its total length reaches [`CLOSE_PATHS_BYTES`], which bounds the size of the
+/// transaction. Applying the transaction deletes all of the session's ephemerals, whether they are listed or
+/// not.
 pub fn named(ephemerals: impl IntoIterator<Item = String>) -> Vec<String> {
     let mut bytes = 0;
     let fits = |path: &String| {
@@ -76,7 +82,8 @@ pub fn named(ephemerals: impl IntoIterator<Item = String>) -> Vec<String> {
     ephemerals.into_iter().take_while(fits).collect()
 }
 
-/// Does such a list name all of them?
+/// Returns whether a list from [`limit_close_paths`] is below the size limit, and therefore known to contain
+/// all of the session's ephemerals.
 pub fn names_all(listed: &[String]) -> bool {
     listed.iter().map(String::len).sum::<usize>() < CLOSE_PATHS_BYTES
 }
@@ -84,28 +91,30 @@ pub fn names_all(listed: &[String]) -> bool {
 /// The body of a transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Txn {
-    /// -10
+    /// Creates a session (type -10).
     CreateSession {
-        /// Negotiated time-out, ms.
+        /// The negotiated session timeout in milliseconds.
         timeout: i32,
     },
-    /// -11; `None` in logs of 3.5 and older, or with `closeSessionTxn.enabled=false`.
+    /// Closes a session (type -11).
     CloseSession {
-        /// Ephemerals to delete, in this order; those that [`named`] left out follow.
+        /// The ephemerals to delete, in order. Any that [`limit_close_paths`] omitted are deleted after them.
+        ///
+        /// This is `None` in logs from ZooKeeper 3.5 and older, and with `closeSessionTxn.enabled=false`.
         paths: Option<Vec<String>>,
     },
-    /// 1 and 15 (the header's kind tells which).
+    /// Creates a znode (type 1, or type 15 for `create2`).
     Create(CreateTxn),
-    /// 21
+    /// Creates a znode with a TTL in milliseconds (type 21).
     CreateTtl(CreateTxn, i64),
-    /// 19
+    /// Creates a container znode (type 19).
     CreateContainer(CreateTxn),
-    /// 2 and 20 (the header's kind tells which).
+    /// Deletes a znode (type 2, or type 20 for `deleteContainer`).
     Delete {
         /// Path of the node.
         path: String,
     },
-    /// 5 and 16 (reconfig; the header's kind tells which).
+    /// Sets the data of a znode (type 5, or type 16 for a reconfiguration).
     SetData {
         /// Path of the node.
         path: String,
@@ -114,41 +123,45 @@ pub enum Txn {
         /// New version.
         version: i32,
     },
-    /// 7
+    /// Sets the ACL of a znode (type 7).
     SetAcl {
         /// Path of the node.
         path: String,
-        /// New list.
+        /// New ACL.
         acl: Vec<Acl>,
         /// New ACL version.
         version: i32,
     },
-    /// 13, only inside a multi; no effect.
+    /// A version check that succeeded (type 13). It occurs only inside a multi and has no effect.
     Check {
         /// Path of the node.
         path: String,
-        /// Version that was expected.
+        /// The version that the client expected.
         version: i32,
     },
-    /// -1: the operation failed with this code and consumed its zxid.
+    /// A failed operation (type -1). It has no effect, but still uses up a zxid.
     Error {
-        /// `Code` number.
+        /// The numeric error code (see `Code`).
         err: i32,
     },
-    /// 14: all or nothing; with an error inside, nothing.
+    /// Several operations that are applied atomically (type 14). If any part is an error, none is applied.
     Multi(Vec<SubTxn>),
 }
 
 impl Txn {
-    /// The positions of the parts of a multi that have the type `of`.
+    /// Returns the indices of the parts of a multi that have the type `of`. The result is empty for other
+    /// transactions.
     #[inline]
     pub fn parts_of_kind(&self, of: i32) -> Vec<usize> {
         let Txn::Multi(parts) = self else { return Vec::new() };
         parts.iter().enumerate().filter(|(_, part)| part.kind == of).map(|(at, _)| at).collect()
     }
 
-    /// Gives the creates at these positions of a multi the type `to`, which is [`kind::CREATE`] or [`kind::CREATE2`].
-    /// Both have the same body and the same effect; only the reply differs. The parts of a failed multi stay errors.
+    /// Changes the type of the creates at the given indices of a multi to `to`, which is [`kind::CREATE`] or
+    /// [`kind::CREATE2`].
+    ///
+    /// Both types have the same body and the same effect, and differ only in the reply. The parts of a failed
+    /// multi are errors and are left unchanged.
     #[inline]
     pub fn retype_creates(&mut self, positions: &[usize], to: i32) {
         let Txn::Multi(parts) = self else { return };
@@ -160,49 +173,51 @@ impl Txn {
     }
 }
 
-/// One part of a multi: its own kind and body.
+/// One part of a multi transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SubTxn {
-    /// Type number of the part.
+    /// The transaction type of the part.
     pub kind: i32,
-    /// Its body.
+    /// The body of the part.
     pub txn: Txn,
 }
 
-/// `TxnDigest`: the tree's digest after the transaction.
+/// ZooKeeper's `TxnDigest`: the digest of the tree after the transaction has been applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TxnDigest {
-    /// Digest algorithm, [`DIGEST_VERSION`]; a reader skips other versions.
+    /// Version of the digest algorithm. A digest with a version other than [`DIGEST_VERSION`] is not
+    /// compared.
     pub version: i32,
-    /// 64-bit wrapping sum of node digests.
+    /// The wrapping 64-bit sum of the digests of all nodes.
     pub digest: i64,
 }
 
-/// Version of the digest algorithm that we write and compare (3.9's).
+/// The version of the digest algorithm that Oxkeeper writes and compares, which is the one in ZooKeeper 3.9.
 pub const DIGEST_VERSION: i32 = 2;
 
-/// A transaction with everything that the log keeps of it.
+/// A complete transaction as it is stored in the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Record {
     pub header: TxnHeader,
-    /// Body.
+    /// The body of the transaction.
     pub txn: Txn,
-    /// Digest, absent with `digest.enabled=false` and in logs before 3.6.
+    /// The digest. It is absent if `digest.enabled=false`, and in logs from before ZooKeeper 3.6.
     pub digest: Option<TxnDigest>,
 }
 
-/// Bytes of an entry with a name and data of usual size.
+/// Estimated size of an encoded transaction with a typical path and little data, used to size buffers.
 const ENTRY_ROOM: usize = 160;
 
 impl Record {
-    /// Encodes header, body and digest: the log's entry, and a proposal's data.
+    /// Encodes the header, body and digest. The result is both the log entry and the payload of a proposal.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.expected_len());
         encode(self, &mut out);
         out
     }
 
-    /// About how many bytes [`encode`] makes of it: right for names and data of usual size.
+    /// Estimates the size of the output of [`encode`], for preallocating a buffer. Unusually long paths, ACLs
+    /// or multi parts can exceed the estimate.
     pub fn expected_len(&self) -> usize {
         match &self.txn {
             Txn::SetData { data: Some(data), .. } | Txn::Create(CreateTxn { data: Some(data), .. }) => {

@@ -1,43 +1,42 @@
-//! The records of a snapshot: sessions, ACL table, nodes (`SerializeUtils.serializeSnapshot`).
+//! Encodes and decodes the records of a snapshot: sessions, the ACL table and nodes (ZooKeeper's
+//! `SerializeUtils.serializeSnapshot`).
 //!
-//! Header, checksums, seals, digest and last zxid around them are the storage's.
-//!
-//! # Invariants
-//!
-//! * Bytes are Java's in both directions.
-//! * A decoder takes one record at a time: its cost is bounded by that record.
+//! The encoding is identical to ZooKeeper's. Records can be decoded one at a time, so a reader never needs
+//! the whole snapshot in memory. The file header, the checksums and the trailers are handled by
+//! `storage::snapshot`.
 
 use crate::jute::records::{read_acls, read_stat_persisted, stat_persisted_bytes, write_acls};
 use crate::jute::{JuteError, Reader, Sink, Writer};
 use crate::types::{Acl, StatPersisted};
 use std::ops::Deref;
 
-/// The path that stands for "no more nodes".
+/// The path that marks the end of the node list. It is unambiguous, because the root is stored with an empty
+/// path.
 pub const END_MARK: &str = "/";
 
 /// One znode of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SnapshotNode<'a> {
-    /// Full path; the root's is empty.
+    /// The full path. The root has the empty path.
     pub path: &'a str,
-    /// Data; null is kept apart from empty.
+    /// The node's data. `None` is Java's null, which is distinct from empty data.
     pub data: Option<&'a [u8]>,
-    /// Id in the snapshot's ACL table, -1 for the open ACL.
+    /// The id of the node's ACL in the snapshot's ACL table, or -1 for the open ACL.
     pub acl: i64,
-    /// Raw stat.
+    /// The stat in its persisted form.
     pub stat: StatPersisted,
 }
 
-/// What stands before the nodes.
+/// The part of a snapshot that precedes the nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SnapshotHead {
-    /// Sessions: id and time-out in ms.
+    /// The id and the timeout in milliseconds of each session.
     pub sessions: Vec<(i64, i32)>,
-    /// ACL table: id and list.
+    /// The ACL table, as pairs of an id and an ACL.
     pub acls: Vec<(i64, Vec<Acl>)>,
 }
 
-/// Appends sessions and ACL table.
+/// Appends the sessions and the ACL table.
 pub fn encode_head<S, L>(sessions: &[(i64, i32)], acls: &[(i64, L)], out: &mut S)
 where
     S: Sink + ?Sized,
@@ -56,15 +55,17 @@ where
     }
 }
 
-/// Reads sessions and ACL table.
+/// Reads the sessions and the ACL table.
 pub fn decode_head(r: &mut Reader<'_>) -> Result<SnapshotHead, JuteError> {
     let sessions = r.vector(decode_session)?.unwrap_or_default();
     let acls = r.vector(decode_acl)?.unwrap_or_default();
     Ok(SnapshotHead { sessions, acls })
 }
 
-/// Reads one session: 12 bytes. (For readers that do not have the whole head in memory:
-/// each of the two lists has its count, an `int`, in front.)
+/// Reads one session, which takes 12 bytes.
+///
+/// This and [`decode_acl`] are for readers that do not have the whole head in memory. Each of the two lists
+/// is preceded by its count as a 32-bit integer, which the caller has to read.
 pub fn decode_session(r: &mut Reader<'_>) -> Result<(i64, i32), JuteError> {
     Ok((r.i64()?, r.i32()?))
 }
@@ -83,23 +84,23 @@ pub fn encode_node<S: Sink + ?Sized>(node: &SnapshotNode<'_>, out: &mut S) {
     w.raw(&stat_persisted_bytes(&node.stat));
 }
 
-/// Appends the mark after the last node.
+/// Appends the marker that ends the node list.
 pub fn encode_end<S: Sink + ?Sized>(out: &mut S) {
     Writer::new(out).string(Some(END_MARK));
 }
 
-/// Reads one node; `None` at the end mark.
+/// Reads one node, or returns `None` at the end marker.
 pub fn decode_node<'a>(r: &mut Reader<'a>) -> Result<Option<SnapshotNode<'a>>, JuteError> {
     let path = r.buffer()?.ok_or(JuteError::Null("path of a node"))?;
     let path = std::str::from_utf8(path)
-        .map_err(|e| JuteError::Value("UTF-8 of a node's path, byte", e.valid_up_to() as i64))?;
+        .map_err(|e| JuteError::Value("a node's path is not valid UTF-8: the length of its valid prefix", e.valid_up_to() as i64))?;
     if path == END_MARK {
         return Ok(None);
     }
     Ok(Some(SnapshotNode { path, data: r.buffer()?, acl: r.i64()?, stat: read_stat_persisted(r)? }))
 }
 
-/// What stands behind a snapshot on a link between servers.
+/// The string that follows a snapshot when a leader sends it to a learner.
 pub const SIGNATURE: &str = "BenWasHere";
 
 /// Appends [`SIGNATURE`].

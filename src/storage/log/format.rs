@@ -1,26 +1,24 @@
-//! Bytes of a segment: header, record frame, the size rule of the preallocation.
+//! The byte layout of a log segment: its header, the framing of records, and the preallocated size.
 //!
-//! # Invariants
-//!
-//! * Equal to `FileTxnLog` and `FilePadding` of 3.9.5 to the byte.
+//! All three match `FileTxnLog` and `FilePadding` of ZooKeeper 3.9.5 byte for byte.
 
 use crate::limits::LOG_ENTRY_MIN_BYTES;
 use crate::types::{Zxid, mutant};
 
-/// Bytes of the header: magic, version, database id.
+/// Size of the segment header, which holds the magic number, the format version and the database id.
 pub const HEADER: usize = 16;
-/// Bytes of a record besides its entry: checksum, length, closing byte.
+/// Size of the framing around an entry: the checksum, the length and the end-of-record byte.
 pub const FRAME: usize = 13;
-/// Bytes before the entry.
+/// Size of the framing before an entry: an 8-byte checksum and a 4-byte length.
 pub const FRAME_HEAD: usize = 12;
-/// "ZKLG".
+/// The magic number at the start of a segment.
 pub const MAGIC: [u8; 4] = *b"ZKLG";
-/// The only version there is. Readers of the reference do not look at it.
+/// The only existing format version. ZooKeeper does not check it when reading.
 pub const VERSION: i32 = 2;
-/// The closing byte of a record.
+/// The end-of-record byte.
 pub const END: u8 = b'B';
 
-/// The header of a segment.
+/// Returns the header for a new segment.
 pub fn header() -> [u8; HEADER] {
     let mut h = [0; HEADER];
     h[..4].copy_from_slice(&MAGIC);
@@ -28,10 +26,11 @@ pub fn header() -> [u8; HEADER] {
     h
 }
 
-/// Appends a record and returns its checksum.
+/// Appends `entry` to `out` as a record, and returns its checksum.
 pub fn frame(entry: &[u8], out: &mut Vec<u8>) -> u32 {
     let sum = simd_adler32::adler32(&entry);
     out.reserve(entry.len() + FRAME);
+    // Java stores the 32-bit checksum in a `long`.
     out.extend_from_slice(&u64::from(sum).to_be_bytes());
     out.extend_from_slice(&(entry.len() as u32).to_be_bytes());
     out.extend_from_slice(entry);
@@ -39,66 +38,68 @@ pub fn frame(entry: &[u8], out: &mut Vec<u8>) -> u32 {
     sum
 }
 
-/// The zxid inside an entry (behind session id and xid).
+/// Returns the zxid of an entry. It follows the session id and the xid in the transaction header.
 pub fn entry_zxid(entry: &[u8]) -> Option<Zxid> {
     let bytes = entry.get(12..20)?;
     Some(Zxid(i64::from_be_bytes(bytes.try_into().ok()?)))
 }
 
-/// The type inside an entry (behind zxid and time).
+/// Returns the transaction type of an entry. It follows the zxid and the time in the transaction header.
 pub fn entry_kind(entry: &[u8]) -> Option<i32> {
     let bytes = entry.get(28..32)?;
     Some(i32::from_be_bytes(bytes.try_into().ok()?))
 }
 
-/// What stands at the start of some bytes.
+/// The result of [`parse`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Parsed<'a> {
-    /// A whole record: its checksum and entry.
+    /// A valid record, given as its checksum and its entry.
     Record(u32, &'a [u8]),
-    /// A length of zero and a checksum of zero, or no bytes at all: the end.
+    /// The regular end of the segment: zero padding or the end of the file.
     End,
-    /// More bytes are needed: so many in all.
+    /// The buffer is too short. It must hold at least this many bytes in total.
     More(usize),
-    /// No record.
+    /// The bytes are not a valid record.
     Flaw(Flaw),
 }
 
-/// Why bytes are no record.
+/// The reason why a record is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flaw {
-    /// The file ends inside it.
+    /// The file ends in the middle of the record.
     Short,
-    /// The length cannot be one.
+    /// The length is negative, or too small for a transaction.
     Length,
-    /// The checksum is not that of the entry.
+    /// The checksum does not match the entry.
     Checksum,
-    /// The closing byte is missing.
+    /// The end-of-record byte is missing.
     Unclosed,
-    /// A checksum without an entry.
+    /// The length is zero, but the checksum is not.
     Empty,
 }
 
 impl Flaw {
-    /// For error texts.
+    /// Returns a description for use in error messages.
     pub fn text(self) -> &'static str {
         match self {
-            Flaw::Short => "the file ends inside a record",
-            Flaw::Length => "a record has an impossible length",
+            Flaw::Short => "the file ends in the middle of a record",
+            Flaw::Length => "a record has an invalid length",
             Flaw::Checksum => "the checksum of a record does not match",
-            Flaw::Unclosed => "a record is not closed",
-            Flaw::Empty => "a checksum stands without its record",
+            Flaw::Unclosed => "a record lacks its end-of-record byte",
+            Flaw::Empty => "a record has a checksum but no data",
         }
     }
 }
 
-/// Parses one record at the start of `bytes`; `left` is how many bytes the file has from there.
+/// Parses the record at the start of `bytes`. `left` is the number of bytes from that position to the end of
+/// the file.
 pub fn parse(bytes: &[u8], left: u64) -> Parsed<'_> {
     if left == 0 {
         return Parsed::End;
     }
     if left < FRAME_HEAD as u64 {
-        // Rests of the preallocation shorter than a frame are the end, too.
+        // The padding at the end of the file can be shorter than a checksum and length. That is still a
+        // regular end.
         let Some(rest) = bytes.get(..left as usize) else { return Parsed::More(left as usize) };
         return if rest.iter().all(|b| *b == 0) { Parsed::End } else { Parsed::Flaw(Flaw::Short) };
     }
@@ -115,6 +116,8 @@ pub fn parse(bytes: &[u8], left: u64) -> Parsed<'_> {
         Ok(n) => n,
         Err(_) => return Parsed::Flaw(Flaw::Length),
     };
+    // Compare with the file size before asking for more bytes, so that a corrupt length cannot make the
+    // reader allocate more than the file contains.
     if (len + FRAME) as u64 > left {
         return Parsed::Flaw(Flaw::Short);
     }
@@ -129,12 +132,16 @@ pub fn parse(bytes: &[u8], left: u64) -> Parsed<'_> {
     if same { Parsed::Record(ours, entry) } else { Parsed::Flaw(Flaw::Checksum) }
 }
 
-/// How long the file shall be before something is written at `pos`
+/// Returns the length that a file of `size` bytes should have before a write at `pos`
 /// (`FilePadding.calculateFileSizeWithPadding`).
+///
+/// The file grows by `step` when `pos` comes within 4096 bytes of its end. A `step` of 0 disables
+/// preallocation.
 pub fn padded_size(pos: u64, size: u64, step: u64) -> u64 {
     if step == 0 || pos + 4096 < size {
         return size;
     }
+    // A large write has gone past the preallocated space. Round up to the next multiple of `step`.
     if pos > size {
         let grown = pos + step;
         grown - grown % step

@@ -1,13 +1,16 @@
-//! Where records lie in the log: one place per [`LOG_INDEX_BYTES`], so that a look-up reads no more than that.
+//! A sparse in-memory index from zxids to offsets in log segments.
 //!
-//! The index is in memory alone. The writer adds to it, and so does everybody who reads a segment: what was read once
-//! is found at once from then on.
+//! The index has about one entry per [`LOG_INDEX_BYTES`] of log, which limits how much a lookup has to read.
+//! It is never stored on disk. The log writer adds entries as it appends, and readers add entries for the
+//! parts that they scan, so only the first lookup in an old segment is slow.
 //!
 //! # Invariants
 //!
-//! * Places of a segment ascend by zxid and by offset, and every record before a place has a smaller zxid. So reading
-//!   from the last place at or before a zxid finds what reading from the first record finds.
-//! * A place is a hint: whoever reads from it checks that its record is there ([`super::read::SegmentReader::near`]).
+//! * The entries of a segment ascend by both zxid and offset, and every record before an indexed record has a
+//!   smaller zxid. Starting at the last entry at or before a zxid therefore finds the same record as starting
+//!   at the beginning of the segment.
+//! * An entry is only a hint, because the file may have been truncated since.
+//!   [`super::read::SegmentReader::near`] checks that the expected record is there.
 
 use crate::limits::LOG_INDEX_BYTES;
 use crate::types::{Zxid, mutant};
@@ -15,25 +18,25 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Where a record begins, and what a reader has to know to go on from there.
+/// The position of a record, with the state that a reader needs in order to start there.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Place {
     /// The record's zxid.
     pub zxid: Zxid,
-    /// Where it begins in the file.
+    /// Offset of the record in the file.
     pub offset: u64,
-    /// Adler-32 of the file up to there.
+    /// Adler-32 checksum of all bytes of the file before the record.
     pub sum: u32,
     /// Checksum of the segment's first record.
     pub first: u32,
 }
 
-/// The places of all segments; clones share them.
+/// The index of all segments, keyed by the zxid in each segment's file name. Clones share the same index.
 #[derive(Clone, Debug, Default)]
 pub struct LogIndex(Arc<Mutex<BTreeMap<Zxid, Vec<Place>>>>);
 
 impl LogIndex {
-    /// The last place at or before `zxid` in the segment named `segment`.
+    /// Returns the last entry at or before `zxid` in the given segment.
     pub fn find(&self, segment: Zxid, zxid: Zxid) -> Option<Place> {
         let segments = self.0.lock();
         let places = segments.get(&segment).filter(|_| !mutant::on("log-searched-from-start"))?;
@@ -41,7 +44,8 @@ impl LogIndex {
         places.get(behind.checked_sub(1)?).copied()
     }
 
-    /// Adds a place behind those that are known; others tell nothing new.
+    /// Appends an entry for the given segment. It is ignored unless it has a greater zxid than the segment's
+    /// last entry and lies at least [`LOG_INDEX_BYTES`] after it.
     pub fn add(&self, segment: Zxid, place: Place) {
         let mut segments = self.0.lock();
         let places = segments.entry(segment).or_default();
@@ -51,7 +55,7 @@ impl LogIndex {
         }
     }
 
-    /// Forgets the segments for which `stays` says no.
+    /// Removes the entries of all segments for which `stays` returns `false`.
     pub fn retain(&self, stays: impl Fn(Zxid) -> bool) {
         self.0.lock().retain(|segment, _| stays(*segment));
     }

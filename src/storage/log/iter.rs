@@ -1,11 +1,10 @@
-//! Reads committed transactions back, across segments: for a learner that is behind, and for tools.
+//! Reads transactions back from the log, across segments. Used to synchronize a learner that lags behind, and
+//! by the command-line tools.
 //!
 //! # Invariants
 //!
-//! * What it yields follows without a gap behind the zxid that was asked for, and ends with the
-//!   last durable one: a caller never sees a history that ended early without an error.
-//! * A new epoch's first transaction stands behind any older one by its number. Where a snapshot lies between
-//!   both, the log may lack what led to it: whoever was sent it went on behind it.
+//! * The iterator yields every transaction in the requested range exactly once and in order, or it fails. It
+//!   never skips a transaction or ends early without an error.
 
 use super::follows;
 use super::index::LogIndex;
@@ -16,7 +15,7 @@ use crate::storage::names::{self, Dirs, LogFile};
 use crate::storage::set_aside;
 use crate::types::Zxid;
 
-/// The logs, read beside their writer by any thread. Clones share what they know of places.
+/// A handle for reading the logs on any thread while the writer appends. Clones share the same index.
 #[derive(Clone)]
 pub struct LogReader<D: Disk> {
     pub(in crate::storage) disk: D,
@@ -25,22 +24,23 @@ pub struct LogReader<D: Disk> {
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Reads the logs in `dirs`, of which nothing is known yet.
+    /// Creates a reader for the logs in `dirs`, with an empty index.
     pub fn new(disk: D, dirs: Dirs) -> LogReader<D> {
         LogReader { disk, dirs, index: LogIndex::default() }
     }
 
-    /// How many sets of damaged files lie beside them.
+    /// Returns the number of sets of damaged files that have been set aside.
     pub fn damaged_sets(&self) -> u32 {
         set_aside::count(&self.disk, &self.dirs)
     }
 
-    /// Opens a segment where the look for `zxid` has to begin.
+    /// Opens a segment at the closest indexed position at or before `zxid`.
     pub(in crate::storage) fn open(&self, log: &LogFile, zxid: Zxid) -> Result<SegmentReader<D::File>> {
         SegmentReader::near(&self.disk, log, &self.index, zxid)
     }
 
-    /// Yields what lies behind `after`, up to `until`, which is durable.
+    /// Returns an iterator over the transactions after `after`, up to and including `until`. `until` must be
+    /// durable.
     pub fn after(&self, after: Zxid, until: Zxid) -> Result<LogIter<D>> {
         let logs = names::logs(&self.disk, &self.dirs.log())?;
         let mut todo = names::logs_after(&logs, after).to_vec();
@@ -54,27 +54,29 @@ impl<D: Disk> LogReader<D> {
 /// An iterator over encoded transactions.
 pub struct LogIter<D: Disk> {
     log: LogReader<D>,
-    /// Segments still to be read, newest first.
+    /// Segments that have not been opened yet. They are stored newest first, so that `pop` returns the next
+    /// one.
     todo: Vec<LogFile>,
     reader: Option<SegmentReader<D::File>>,
-    /// The last one yielded, or the one asked for.
+    /// The last zxid that was yielded. Initially it is the zxid after which iteration starts.
     at: Zxid,
-    /// The last one passed over on the way to `at`.
+    /// The last zxid that was skipped while searching for the starting point.
     passed: Option<Zxid>,
-    /// Something was yielded.
+    /// Whether a transaction has been yielded yet.
     begun: bool,
-    /// Where snapshots lie.
+    /// The zxids of all snapshots, used to detect gaps in the log.
     snapshots: Vec<Zxid>,
     until: Zxid,
 }
 
 impl<D: Disk> LogIter<D> {
-    /// Yields what lies behind `after`, up to `until`.
+    /// Shorthand for [`LogReader::after`] on a new reader.
     pub fn after(disk: &D, dirs: &Dirs, after: Zxid, until: Zxid) -> Result<LogIter<D>> {
         LogReader::new(disk.clone(), dirs.clone()).after(after, until)
     }
 
-    /// The next transaction: its zxid and its entry.
+    /// Returns the zxid and the encoded bytes of the next transaction, or `None` once `until` has been
+    /// returned.
     pub fn next_entry(&mut self) -> Result<Option<(Zxid, Vec<u8>)>> {
         while self.at < self.until {
             let Some(reader) = self.reader.as_mut() else {
@@ -88,14 +90,19 @@ impl<D: Disk> LogIter<D> {
             };
             let zxid = entry.zxid;
             if zxid <= self.at {
-                // Records that ZooKeeper wrote again do not count once the first one was found.
+                // Before the first result, this is a record on the way to the starting point. Later it can
+                // only be a duplicate that ZooKeeper logged, and is simply ignored.
                 if !self.begun {
                     self.passed = Some(zxid);
                 }
                 continue;
             }
-            // Behind records that were passed over, the one asked for must have been among them.
+            // If records were skipped, the last of them must be the starting point itself. Otherwise the
+            // caller's last transaction is not part of this history.
             let in_place = follows(self.at, zxid) && self.passed.is_none_or(|p| p == self.at);
+            // `follows` accepts the first transaction of an epoch after any earlier zxid, so it cannot detect
+            // a gap at an epoch change. A snapshot between the two zxids indicates one: the server may have
+            // received the transactions up to that snapshot from a leader without ever logging them.
             let bridged = self.snapshots.iter().any(|s| *s > self.at && *s < zxid);
             if !in_place || bridged {
                 return Err(self.not_here());
@@ -109,6 +116,6 @@ impl<D: Disk> LogIter<D> {
     }
 
     fn not_here(&self) -> StorageError {
-        StorageError::unavailable(format!("the logs do not hold every transaction behind {}", self.at))
+        StorageError::unavailable(format!("the logs do not contain every transaction after {}", self.at))
     }
 }

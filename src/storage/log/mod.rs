@@ -1,13 +1,16 @@
-//! The transaction log, bit for bit as `FileTxnLog` writes and reads it.
+//! The transaction log, in exactly the format that ZooKeeper's `FileTxnLog` reads and writes.
 //!
-//! A segment is a file `log.<zxid of its first record>`: a header of 16 bytes, records, zeros
-//! of the preallocation. A record is the Adler-32 of its entry, the entry's length, the entry
-//! and a closing byte.
+//! The log consists of *segments*. A segment is a file named `log.<zxid of its first record>` that contains a
+//! 16-byte header, the records, and zeros up to its preallocated length. The *live* segment is the one being
+//! appended to.
+//!
+//! A *record* wraps one *entry*, which is an encoded transaction. It consists of the entry's Adler-32
+//! checksum, the entry's length, the entry itself and an end-of-record byte.
 //!
 //! # Invariants
 //!
-//! * Zxids of consecutive records follow each other ([`follows`]); reader and writer check it.
-//! * A record is either whole or it does not exist: nothing of a torn one is ever handed on.
+//! * The zxids of consecutive records satisfy [`follows`]. Both the writer and the readers check this.
+//! * A reader returns only complete records with a valid checksum, never a part of a torn one.
 
 pub mod format;
 pub mod index;
@@ -20,9 +23,13 @@ pub mod write;
 
 use crate::types::Zxid;
 
-/// May `next` stand directly behind `last`? The next number, or the first one of a later epoch
-/// (counter 0 is NEWLEADER's, which is never logged). A standalone server, which has no epochs, counts
-/// on from the last counter into what would be the next one.
+/// Returns whether `next` may come directly after `last` in the log.
+///
+/// `next` must be either `last + 1` or the first transaction of a later epoch. That transaction has counter
+/// 1, because counter 0 belongs to NEWLEADER, which is never logged.
+///
+/// A standalone server has no epochs and lets the counter overflow into the epoch bits. The `last + 1` case
+/// covers that.
 pub fn follows(last: Zxid, next: Zxid) -> bool {
     last.0.checked_add(1) == Some(next.0) || (next.epoch() > last.epoch() && next.counter() == 1)
 }

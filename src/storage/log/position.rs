@@ -1,12 +1,17 @@
-//! What the logs hold around a zxid: where a learner that ends with it stands in this history.
+//! Locates a zxid in the logs. The leader uses the result to decide whether a learner can catch up from the
+//! log, and whether it has to truncate its own log first.
+//!
+//! Only the immediate neighborhood of the zxid is checked. A gap further on, such as the one that a received
+//! snapshot leaves in a ZooKeeper log, is detected when the log is read (see [`super::iter`]).
 //!
 //! # Invariants
 //!
-//! * What is said to be held is held, and what stands directly behind it. Where damage hides what stood
-//!   there nothing is said: a learner must not cut what this log alone has lost. (A gap farther on, as a
-//!   snapshot leaves it in a log of ZooKeeper's, is found by whoever reads on: [`super::iter`].)
-//! * Where a log is missing that held transactions behind the zxid, or cannot be opened, nothing is said, either.
-//! * Only durable transactions count.
+//! * A transaction is reported as `floor` only if it is in this history and `next` directly follows it.
+//! * If damage or a gap hides the records at the zxid, there is no `floor`. Otherwise the learner would be
+//!   asked to truncate transactions that only this server's log has lost.
+//! * There is no `floor` either if a segment with transactions after the zxid has been removed. If such a
+//!   segment cannot be opened, the lookup fails.
+//! * Only durable transactions are considered.
 
 use super::follows;
 use super::iter::LogReader;
@@ -17,26 +22,31 @@ use crate::storage::names::{self, LogFile};
 use crate::storage::snapshot::find_valid;
 use crate::types::{Zxid, mutant};
 
-/// The neighbourhood of a zxid.
+/// The transactions on either side of a zxid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LogPosition {
-    /// The last transaction at or before it; `None` if the logs begin later.
+    /// The last transaction at or before the zxid. It is `None` if the logs start later or are incomplete.
     pub floor: Option<Zxid>,
-    /// The first one behind it.
+    /// The first transaction after the zxid.
     pub next: Option<Zxid>,
-    /// Bytes of log behind it, about.
+    /// Approximate size of the log after the zxid, in bytes.
     pub bytes: u64,
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Looks up `zxid` in the logs, which end with `until`. Reads a little where the index knows the place, else the
-    /// segment up to there. `marks` are those of the log's segments.
+    /// Looks up `zxid` in the logs, ignoring transactions after `until`. `marks` are the durable marks of the
+    /// segments.
+    ///
+    /// If the index covers the zxid, only a small part of one segment is read. Otherwise that segment is
+    /// scanned up to the zxid.
     ///
     /// # Errors
     ///
-    /// The logs cannot be listed, or one that is needed cannot be opened or read.
+    /// Fails if the logs cannot be listed, or if a segment that is needed cannot be opened or read.
     pub fn position(&self, marks: &[SegmentMark], zxid: Zxid, until: Zxid) -> Result<LogPosition> {
         let mut logs = names::logs(&self.disk, &self.dirs.log())?;
+        // A mark without a file reveals a removed segment. The remaining file names alone would not show such
+        // a gap at an epoch change.
         let removed = |m: &SegmentMark| m.last > zxid && !logs.iter().any(|l| l.first == m.name);
         let incomplete = marks.iter().any(removed);
         logs.retain(|l| l.first <= until);
@@ -56,18 +66,18 @@ impl<D: Disk> LogReader<D> {
         Ok(found)
     }
 
-    /// Length of the newest snapshot's file, bytes; 0 without one.
+    /// Returns the file size of the newest valid snapshot in bytes, or 0 if there is none.
     ///
     /// # Errors
     ///
-    /// It cannot be read.
+    /// Fails if the directory or the snapshot cannot be read.
     pub fn newest_snapshot_len(&self) -> Result<u64> {
         let Some(s) = find_valid(&self.disk, &self.dirs.snap(), 1)?.into_iter().next() else { return Ok(0) };
         let len = self.disk.open_read(&s.path).and_then(|f| f.len());
         len.map_err(|e| StorageError::io("cannot read", &s.path, &e))
     }
 
-    /// Looks through the segment that holds the place.
+    /// Scans `log`, the last segment that starts at or before `zxid`, and updates `found`.
     fn within(
         &self,
         marks: &[SegmentMark],
@@ -88,8 +98,9 @@ impl<D: Disk> LogReader<D> {
             found.floor = Some(entry.zxid);
             passed = reader.position();
         }
-        // Is something missing just there, by damage or because a snapshot brought it? (However an older segment
-        // ends, nothing is if the next one goes on exactly behind it.)
+        // Check whether transactions are missing directly after `floor`, because of damage or because they
+        // arrived in a snapshot. Invalid data at the end of an older segment does not matter if the next
+        // segment continues without a gap.
         let flaw = reader.end().is_some_and(|end| end.flaw.is_some());
         let hidden = match found.next {
             Some(next) => found.floor.is_some_and(|floor| !follows(floor, next)),
@@ -104,8 +115,10 @@ impl<D: Disk> LogReader<D> {
         Ok(())
     }
 
-    /// No log begins at or before `zxid`. It is held all the same where the logs begin: as the one just
-    /// before their first, or as the snapshot from which they go on.
+    /// Determines the floor when no segment starts at or before `zxid`.
+    ///
+    /// `zxid` is still a valid starting point if it directly precedes the first logged transaction, or if it
+    /// is the zxid of the snapshot from which the logs continue.
     fn base(&self, zxid: Zxid, first: Option<Zxid>, until: Zxid) -> Result<Option<Zxid>> {
         let just_before = first.is_some() && zxid.next() == first;
         let snapshots = names::snapshots(&self.disk, &self.dirs.snap())?;
@@ -114,7 +127,8 @@ impl<D: Disk> LogReader<D> {
         Ok((just_before || newest_before == Some(zxid) && goes_on).then_some(zxid))
     }
 
-    /// Bytes of a segment that hold records, as its mark says; without one, those of the file. The file can be opened.
+    /// Returns the used size of a segment according to its mark, or the file size if it has no mark. Fails if
+    /// the file cannot be opened.
     fn len(&self, marks: &[SegmentMark], log: &LogFile) -> Result<u64> {
         let file = self.disk.open_read(&log.path).and_then(|f| f.len());
         let len = file.map_err(|e| StorageError::io("cannot read", &log.path, &e))?;

@@ -1,8 +1,10 @@
-//! The Adler-32 of any range of a segment, at a cost that does not depend on the length of the range.
+//! Computes the Adler-32 checksum of any range of a segment, in amortized time that does not depend on the
+//! length of the range.
 //!
-//! The search for records after damage tries every position that looks like the start of one. Znode data can contain
-//! such a pattern every few bytes, each claiming most of the file, so reading each candidate would take quadratic
-//! time. The checksum of a range follows from those of the two prefixes that end at its start and at its end.
+//! After an invalid record, recovery searches for later records by trying every position that looks like the
+//! start of one. Znode data can contain such a pattern every few bytes, each with a length that spans most of
+//! the file, so reading every candidate would take quadratic time. Instead, the checksum of a range is
+//! derived from two prefix checksums: one up to the start of the range and one up to its end.
 
 use std::io;
 
@@ -10,7 +12,7 @@ use simd_adler32::Adler32;
 
 use crate::disk::DiskFile;
 
-/// Distance between the prefixes whose checksums are kept.
+/// Spacing of the cached prefix checksums, in bytes.
 const BLOCK: usize = 512;
 
 /// The modulus of both halves of Adler-32.
@@ -24,18 +26,20 @@ pub(super) struct RangeSums<'a, F> {
 }
 
 impl<'a, F: DiskFile> RangeSums<'a, F> {
-    /// For ranges that begin at or after `start`.
+    /// Prepares to compute the checksums of ranges that begin at or after `start`.
     pub fn new(file: &'a F, start: u64) -> Self {
         RangeSums { file, start, prefixes: vec![Adler32::new().finish()] }
     }
 
-    /// The checksum of `len` bytes at `offset`.
+    /// Returns the checksum of the `len` bytes at `offset`.
     pub fn of(&mut self, offset: u64, len: u64) -> io::Result<u32> {
         let halves = |sum: u32| (u64::from(sum & 0xffff), u64::from(sum >> 16));
         let (a_before, b_before) = halves(self.prefix(offset)?);
         let (a_after, b_after) = halves(self.prefix(offset + len)?);
-        // `a` is 1 plus the sum of all bytes, and `b` adds `a` after each byte. So the bytes before the range have
-        // raised each of its `len` terms of `b` by their sum.
+        // In Adler-32, `a` is 1 plus the sum of all bytes, and `b` is the sum of the values of `a` after each
+        // byte. The bytes before the range add their sum to `a` once, and to `b` once for each of the `len`
+        // bytes in the range. Subtract both contributions. Multiples of `MODULUS` are added to avoid
+        // underflow.
         let bytes_before = a_before + MODULUS - 1;
         let a = (a_after + 2 * MODULUS - bytes_before) % MODULUS;
         let raised = len % MODULUS * bytes_before % MODULUS;
@@ -43,7 +47,7 @@ impl<'a, F: DiskFile> RangeSums<'a, F> {
         Ok((b << 16 | a) as u32)
     }
 
-    /// The checksum of the bytes from `start` to `end`.
+    /// Returns the checksum of the bytes from `start` to `end`.
     fn prefix(&mut self, end: u64) -> io::Result<u32> {
         let blocks = ((end - self.start) / BLOCK as u64) as usize;
         while self.prefixes.len() <= blocks {
@@ -53,11 +57,12 @@ impl<'a, F: DiskFile> RangeSums<'a, F> {
         self.extend(blocks, ((end - self.start) % BLOCK as u64) as usize)
     }
 
-    /// The checksum of the first `blocks` blocks, which is known, and of `len` more bytes.
+    /// Returns the checksum of the first `blocks` blocks plus the next `len` bytes. The checksum of those
+    /// blocks must already be cached.
     fn extend(&self, blocks: usize, len: usize) -> io::Result<u32> {
         let mut buffer = [0; BLOCK];
         let (bytes, _) = buffer.split_at_mut(len);
-        // If the file has shrunk, the rest stays zero and the checksum does not match.
+        // If the file has shrunk, the unread part of the buffer stays zero and the checksum will not match.
         self.file.read_at(bytes, self.start + (blocks * BLOCK) as u64)?;
         let mut sum = Adler32::from_checksum(*self.prefixes.get(blocks).expect("the prefix is known"));
         sum.write(bytes);

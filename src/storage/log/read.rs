@@ -1,11 +1,12 @@
-//! Reads one segment from its first record to its end.
+//! Reads the records of one log segment in order.
 //!
 //! # Invariants
 //!
-//! * The buffer grows only for a record whose bytes the file has.
-//! * The running checksum covers exactly the bytes from the start of the file to the end of
-//!   the last record handed out: what a durable mark is compared with.
-//! * A reader that begins in the middle, at a place of the index, hands out what one from the first record would.
+//! * The buffer never grows beyond the remaining size of the file, whatever length a record claims.
+//! * The running checksum covers exactly the bytes from the start of the file to the end of the last record
+//!   returned. Recovery compares it with the segment's durable mark.
+//! * A reader that starts at an index entry returns the same records and running checksums from there on as
+//!   one that starts at the beginning.
 
 use super::format::{self, Flaw, HEADER, Parsed, entry_zxid};
 use super::index::{LogIndex, Place};
@@ -17,37 +18,39 @@ use crate::types::Zxid;
 use simd_adler32::Adler32;
 use std::path::{Path, PathBuf};
 
-/// A whole record.
+/// A valid record of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Entry<'a> {
     pub zxid: Zxid,
-    /// Where it begins in the file.
+    /// Offset of the record in the file.
     pub offset: u64,
-    /// Its Adler-32.
+    /// Adler-32 checksum of `bytes`.
     pub checksum: u32,
-    /// Header, body and digest of the transaction.
+    /// The encoded transaction: header, body and digest.
     pub bytes: &'a [u8],
 }
 
-/// How the header of a segment looks.
+/// The state of a segment's header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HeaderState {
-    /// As it must be.
+    /// The header is complete and has the right magic number.
     Good,
-    /// The file has no bytes.
+    /// The file is empty.
     Empty,
-    /// The file is shorter than a header, or some of its magic reads as zeros.
+    /// The write of the header was interrupted: the file is shorter than a header, or bytes of the magic
+    /// number are zero.
     Torn,
-    /// It belongs to something else.
+    /// The magic number is wrong, so the file is not a transaction log.
     Foreign,
 }
 
 /// Where and why reading stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct End {
-    /// Behind the last whole record.
+    /// Offset of the end of the last valid record.
     pub offset: u64,
-    /// `None` at a regular end.
+    /// The problem with the next record, or `None` if reading stopped at zero padding or at the end of the
+    /// file.
     pub flaw: Option<Flaw>,
 }
 
@@ -65,16 +68,16 @@ pub struct SegmentReader<F: DiskFile> {
     first: Option<u32>,
     header: HeaderState,
     end: Option<End>,
-    /// The largest zxid so far.
+    /// The largest zxid read so far.
     newest: Zxid,
-    /// Told of places in this segment.
+    /// The index that this reader adds entries to, and the zxid in this segment's file name.
     index: Option<(LogIndex, Zxid)>,
-    /// Where the next place is due.
+    /// The offset from which the next index entry is due.
     place_at: u64,
 }
 
 impl<F: DiskFile> SegmentReader<F> {
-    /// Opens a segment and looks at its header.
+    /// Opens a segment and checks its header.
     pub fn open<D: Disk<File = F>>(disk: &D, path: &Path) -> Result<SegmentReader<F>> {
         let file = disk.open_read(path).map_err(|e| StorageError::io("cannot open", path, &e))?;
         let len = file.len().map_err(|e| StorageError::io("cannot read", path, &e))?;
@@ -101,8 +104,8 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(reader)
     }
 
-    /// Opens a segment at the last place that `index` knows at or before `zxid`, else at its first record. What is read
-    /// from there on is told to the index.
+    /// Opens a segment at the last index entry at or before `zxid`, or at its first record if there is no
+    /// such entry. The reader adds entries to `index` as it goes.
     pub fn near<D: Disk<File = F>>(
         disk: &D,
         log: &LogFile,
@@ -112,12 +115,13 @@ impl<F: DiskFile> SegmentReader<F> {
         let mut reader = SegmentReader::open(disk, &log.path)?;
         let mut from = None;
         if let Some(place) = index.find(log.first, zxid).filter(|place| place.offset < reader.len) {
+            // The index entry may be outdated, so read one record to check it, then seek back.
             reader.go_to(&place);
             if reader.next_entry()?.is_some_and(|entry| entry.zxid == place.zxid) {
                 reader.go_to(&place);
                 from = Some(place.offset);
             } else {
-                // The file was cut or replaced since.
+                // The file has been truncated or replaced since it was indexed. Start from the beginning.
                 reader = SegmentReader::open(disk, &log.path)?;
             }
         }
@@ -125,7 +129,7 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(reader)
     }
 
-    /// Opens a segment at its first record; `index` is told what is read.
+    /// Opens a segment at its first record. The reader adds entries to `index` as it goes.
     pub fn from_start<D: Disk<File = F>>(
         disk: &D,
         log: &LogFile,
@@ -136,7 +140,8 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(reader)
     }
 
-    /// From here on `index` learns of places; `known` is the last one that it has.
+    /// Makes the reader add entries to `index`. `known` is the offset at which reading starts, which needs no
+    /// new entry.
     fn tells(&mut self, index: &LogIndex, log: &LogFile, known: u64) {
         self.index = Some((index.clone(), log.first));
         self.place_at = known + LOG_INDEX_BYTES;
@@ -153,53 +158,54 @@ impl<F: DiskFile> SegmentReader<F> {
             None if self.buf.is_empty() => HeaderState::Empty,
             None => HeaderState::Torn,
             Some(h) if h.starts_with(&format::MAGIC) => HeaderState::Good,
-            // Some bytes of it arrived, the others read as zeros.
+            // Only some bytes of the header reached the disk, and the others read as zeros.
             Some(h) if h.iter().zip(&format::MAGIC).all(|(b, m)| *b == 0 || b == m) => HeaderState::Torn,
             Some(_) => HeaderState::Foreign,
         }
     }
 
-    /// The state of the header; records are read only behind a good one.
+    /// Returns the state of the header. The reader returns no records unless it is [`HeaderState::Good`].
     pub fn header(&self) -> HeaderState {
         self.header
     }
 
-    /// The file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Length of the file, preallocation included.
+    /// Returns the length of the file, including preallocated space.
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// Has the file no bytes?
+    /// Returns whether the file has a length of zero.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Behind the last record that was handed out.
+    /// Returns the offset of the end of the last record that was returned.
     pub fn position(&self) -> u64 {
         self.pos
     }
 
-    /// Adler-32 of the file up to [`SegmentReader::position`].
+    /// Returns the Adler-32 checksum of the file up to [`SegmentReader::position`].
     pub fn sum(&self) -> u32 {
         self.sum.finish()
     }
 
-    /// Checksum of the first record, once it was handed out.
+    /// Returns the checksum of the segment's first record, once it is known.
     pub fn first_checksum(&self) -> Option<u32> {
         self.first
     }
 
-    /// How it ended, once [`SegmentReader::next_entry`] has returned `None`.
+    /// Returns where and why reading stopped, once [`SegmentReader::next_entry`] has returned `None`. Returns
+    /// `None` for a segment with an invalid header.
     pub fn end(&self) -> Option<End> {
         self.end
     }
 
-    /// Makes `buf` hold the bytes of the file from `at`, at least `want` of them if there are.
+    /// Moves the buffer to offset `at` and fills it with at least `want` bytes, or with the rest of the file
+    /// if that is shorter.
     fn fill(&mut self, at: u64, want: usize) -> Result<()> {
         let skip = usize::try_from(at.saturating_sub(self.buf_at)).unwrap_or(usize::MAX);
         self.buf.drain(..skip.min(self.buf.len()));
@@ -219,7 +225,10 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(())
     }
 
-    /// The next whole record, `None` at the end. After an error or the end nothing follows.
+    /// Returns the next valid record, or `None` at the end of the segment.
+    ///
+    /// An invalid record also ends the segment, and is not an error. Use [`SegmentReader::end`] to
+    /// distinguish the two cases.
     pub fn next_entry(&mut self) -> Result<Option<Entry<'_>>> {
         if self.end.is_some() || self.header != HeaderState::Good {
             return Ok(None);
@@ -233,7 +242,7 @@ impl<F: DiskFile> SegmentReader<F> {
                     let before = bytes.len();
                     self.fill(self.pos, want)?;
                     if self.buf.len() <= before {
-                        // The file shrank while it was read.
+                        // The file has shrunk since it was opened.
                         return self.finish(Some(Flaw::Short));
                     }
                 }
@@ -243,6 +252,8 @@ impl<F: DiskFile> SegmentReader<F> {
         };
         let start = usize::try_from(self.pos - self.buf_at).unwrap_or(usize::MAX);
         let offset = self.pos;
+        // Index the record before the running checksum includes it, because a reader that starts here needs
+        // the checksum of the preceding bytes.
         if offset >= self.place_at {
             self.note_place(start + format::FRAME_HEAD);
         }
@@ -256,9 +267,12 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(Some(Entry { zxid, offset, checksum: sum, bytes }))
     }
 
-    /// Tells the index of the record whose entry begins at `entry` in the buffer and that is about to be handed out.
+    /// Adds the record at the current position to the index. `entry` is the offset of its transaction bytes
+    /// in the buffer.
     fn note_place(&mut self, entry: usize) {
         let zxid = self.buf.get(entry..).and_then(entry_zxid).unwrap_or_default();
+        // Never index a duplicate that ZooKeeper logged. A reader that started there would miss earlier
+        // records with greater zxids.
         if let (Some((index, segment)), Some(first)) = (&self.index, self.first)
             && zxid > self.newest
         {
@@ -272,7 +286,7 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(None)
     }
 
-    /// The file, to look behind the end.
+    /// Returns the underlying file, for inspecting the bytes after the last valid record.
     pub(super) fn file(&self) -> &F {
         &self.file
     }
@@ -283,7 +297,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::disk::mem::MemDisk;
 
-    /// An entry of the given zxid with `extra` bytes of body; its type is "error".
+    /// Builds an error transaction with the given zxid and a body of `extra` bytes.
     pub(crate) fn entry(zxid: i64, extra: usize) -> Vec<u8> {
         let mut e = vec![0; 32 + extra];
         e[12..20].copy_from_slice(&zxid.to_be_bytes());
@@ -291,7 +305,7 @@ pub(crate) mod tests {
         e
     }
 
-    /// A disk with one segment of these entries and `pad` zeros behind.
+    /// Creates a disk with one segment that holds these zxids, followed by `pad` zero bytes.
     pub(crate) fn segment(zxids: &[i64], pad: usize) -> (MemDisk, PathBuf) {
         let disk = MemDisk::new();
         disk.create_dir_all(Path::new("/d")).unwrap();

@@ -1,10 +1,12 @@
-//! What lies behind the end of a segment: nothing, the rest of a torn write, or records that
-//! a damaged one hides.
+//! Scans the *tail* of a segment, which is everything after the point where sequential reading stopped.
+//!
+//! The tail may contain only zero padding, the remains of a torn write, or valid records that come after a
+//! damaged one. Recovery and `oxkeeper fsck` use the result to distinguish an interrupted write from damage.
 //!
 //! # Invariants
 //!
-//! * The cost is proportional to the rest of the file, whatever is in it: zeros are skipped by
-//!   the page, a record is believed only with its checksum.
+//! * The scan takes time linear in the size of the tail, whatever the tail contains.
+//! * A record is reported only if its checksum matches.
 
 use super::format::{self, FRAME_HEAD, entry_kind, entry_zxid};
 use super::range_sum::RangeSums;
@@ -14,27 +16,29 @@ use crate::limits::{LOG_BATCH_BYTES, LOG_ENTRY_MIN_BYTES, STORAGE_READ_BUFFER};
 use crate::storage::error::{Result, StorageError};
 use crate::types::Zxid;
 
-/// A whole record behind the end.
+/// A valid record that sequential reading cannot reach, because invalid data precedes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Hidden {
-    /// Where it begins.
+    /// Offset of the record in the file.
     pub offset: u64,
     pub zxid: Zxid,
 }
 
-/// What was found.
+/// The result of [`scan_tail`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Behind {
-    /// The first whole record.
+    /// The first valid record in the tail.
     pub first: Option<Hidden>,
-    /// The first whole record that begins more than [`LOG_BATCH_BYTES`] behind the end: no
-    /// single group commit can have left both it and the end.
+    /// The first valid record that starts more than [`LOG_BATCH_BYTES`] into the tail.
+    ///
+    /// One group commit cannot span that distance, so this record was written only after the data at the
+    /// start of the tail had been synced. That data must have been damaged later.
     pub far: Option<Hidden>,
-    /// Is there any byte that is not zero?
+    /// Whether the tail contains any nonzero byte.
     pub dirty: bool,
 }
 
-/// Looks behind `from` for whole records later than `last`.
+/// Scans the file from offset `from` for valid records with a zxid greater than `last`.
 pub fn look_behind<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid) -> Result<Behind> {
     let mut found = Behind::default();
     let mut at = from;
@@ -44,7 +48,8 @@ pub fn look_behind<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid
     while at < reader.len() {
         let n = read(reader, &mut window, at)?;
         let Some(bytes) = window.get(..n).filter(|b| !b.is_empty()) else { break };
-        // Pieces that a processor folds at once: most of a preallocation is zeros.
+        // Most of the tail is preallocated zeros. A fold over a whole page has no early exit, so the compiler
+        // can vectorize it.
         let dirty = bytes.chunks(4096).any(|c| c.iter().fold(0, |a, b| a | b) != 0);
         found.dirty |= dirty;
         if dirty {
@@ -53,7 +58,8 @@ pub fn look_behind<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid
                 break;
             }
         }
-        // A frame may begin in the last bytes of this window.
+        // Let the next window overlap this one, because a record's checksum and length may straddle the
+        // boundary.
         at += if at + n as u64 >= reader.len() {
             n as u64
         } else {
@@ -68,7 +74,8 @@ fn read<F: DiskFile>(reader: &SegmentReader<F>, into: &mut [u8], at: u64) -> Res
     n.map_err(|e| StorageError::io("cannot read", reader.path(), &e).at(at))
 }
 
-/// Tries every position of a window at which a frame could begin.
+/// Tries each position in `bytes` as the start of a record. `at` is the file offset of `bytes`, and `from` is
+/// the start of the tail.
 fn search<F: DiskFile>(
     reader: &SegmentReader<F>,
     sums: &mut RangeSums<'_, F>,
@@ -85,6 +92,8 @@ fn search<F: DiskFile>(
         }
         let offset = at + i as u64;
         let far = offset - from > LOG_BATCH_BYTES as u64;
+        // Once the first record is known, only a record beyond the reach of one group commit adds
+        // information.
         if found.first.is_some() && !far {
             continue;
         }
@@ -98,12 +107,14 @@ fn search<F: DiskFile>(
             found.far = Some(hidden);
             return Ok(());
         }
+        // Skip the body of this record, which cannot contain the start of another one.
         skip_to = i + len;
     }
     Ok(())
 }
 
-/// The upper half of the checksum is zero, the length is possible, there is a checksum.
+/// Returns whether `head` could be the start of a record: the checksum is a nonzero 32-bit value, and the
+/// length is large enough for a transaction.
 fn plausible(head: &[u8]) -> bool {
     let &[s0, s1, s2, s3, c0, c1, c2, c3, l0, l1, l2, l3] = head else { return false };
     let length = i32::from_be_bytes([l0, l1, l2, l3]);
@@ -112,7 +123,7 @@ fn plausible(head: &[u8]) -> bool {
         && usize::try_from(length).is_ok_and(|n| n >= LOG_ENTRY_MIN_BYTES)
 }
 
-/// Zxid and length of the record at `offset`, if a whole one begins there.
+/// Returns the zxid and the total size of the record at `offset`, or `None` if no valid record starts there.
 fn whole<F: DiskFile>(
     reader: &SegmentReader<F>,
     sums: &mut RangeSums<'_, F>,
@@ -125,7 +136,7 @@ fn whole<F: DiskFile>(
     if total as u64 > left {
         return Ok(None);
     }
-    // The closing byte is looked at first: it rules nearly everything out for one read.
+    // Check the end-of-record byte first, because this one small read rules out almost all false candidates.
     let mut end = [0u8; 1];
     read(reader, &mut end, offset + total as u64 - 1)?;
     if end[0] != format::END {
@@ -134,6 +145,7 @@ fn whole<F: DiskFile>(
     let entry_at = offset + FRAME_HEAD as u64;
     let mut entry = [0; LOG_ENTRY_MIN_BYTES];
     read(reader, &mut entry, entry_at)?;
+    // All transaction types lie between `CLOSE_SESSION` (-11) and `CREATE_TTL` (21).
     if !entry_kind(&entry).is_some_and(|k| (-11..=21).contains(&k)) {
         return Ok(None);
     }

@@ -1,12 +1,15 @@
-//! Appends to the live segment: one write and one sync for everything handed over together.
+//! Appends to the transaction log. Each batch takes one write and one sync (group commit).
 //!
 //! # Invariants
 //!
-//! * A [`Durable`] zxid leaves here only after the sync that covered its record returned.
-//! * Header, name and mark of a segment are durable before its first record is written.
-//! * After a failed write or sync nothing is appended any more; only "no room", met before a
-//!   sync, leaves everything as it was, so that the same records may be tried again.
-//! * A live segment is never one that was there before: a start opens a new one, as ZooKeeper.
+//! * A [`Durable`] zxid is returned only after the sync that covers its record has completed, unless
+//!   `forceSync=no`.
+//! * The header, the directory entry and the mark of a new segment are durable before its first record is
+//!   written.
+//! * Nothing is appended after a failed write or sync; `Storage` enforces this. The exception is a write that
+//!   fails because the disk is full: it leaves the history unchanged and may be retried.
+//! * The writer never appends to a segment from an earlier run. Like ZooKeeper, it starts a new segment after
+//!   a restart.
 
 use super::follows;
 use super::format::{self, FRAME, HEADER};
@@ -23,22 +26,23 @@ use crate::types::{Zxid, mutant};
 use simd_adler32::Adler32;
 use std::path::PathBuf;
 
-/// How the log is written.
+/// The settings of the log writer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogRules {
-    /// `preAllocSize`, bytes; 0 is off.
+    /// `preAllocSize`, in bytes. 0 disables preallocation.
     pub pre_alloc_size: u64,
-    /// `txnLogSizeLimitInKb`, in bytes; a longer segment is followed by a new one.
+    /// `txnLogSizeLimitInKb`, converted to bytes. A new segment is started once the live one exceeds this
+    /// size.
     pub size_limit: Option<u64>,
-    /// `forceSync`.
+    /// `forceSync`: whether each append is synced to disk.
     pub force_sync: bool,
 }
 
-/// An encoded transaction on its way into the log.
+/// An encoded transaction that can be appended to the log.
 pub trait LogEntry {
-    /// Its zxid, which its bytes carry as well.
+    /// Returns the transaction's zxid, which must match the zxid in its encoded header.
     fn zxid(&self) -> Zxid;
-    /// Header, body and digest (`Record::to_bytes`).
+    /// Returns the encoded header, body and digest (`Record::to_bytes`).
     fn bytes(&self) -> &[u8];
 }
 
@@ -51,27 +55,30 @@ impl<B: AsRef<[u8]>> LogEntry for (Zxid, B) {
     }
 }
 
-/// What an append achieved.
+/// The result of a successful append.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Appended {
-    /// Everything up to here is durable.
+    /// The log is durable up to and including this zxid.
     pub upto: Durable<Zxid>,
-    /// So many entries from the front of the batch were taken.
+    /// Number of entries that were taken from the front of the batch.
     pub count: usize,
-    /// Bytes that were written.
+    /// Number of bytes written.
     pub bytes: u64,
 }
 
+/// The segment that is being appended to.
 struct Live<F> {
     file: F,
     path: PathBuf,
+    /// Describes the records written so far. Its `size` is the offset of the next write.
     mark: SegmentMark,
+    /// Running checksum of the first `mark.size` bytes.
     sum: Adler32,
-    /// Length of the file, preallocation included.
+    /// Length of the file, including preallocated space.
     size: u64,
-    /// A write found no room: what arrived of it may stand behind the last record.
+    /// Whether a write has failed for lack of space, so that some of its bytes may follow the last record.
     rest: bool,
-    /// Where the next place for the index is due.
+    /// The offset from which the next index entry is due.
     place_at: u64,
 }
 
@@ -85,12 +92,14 @@ pub struct LogWriter<D: Disk> {
     live: Option<Live<D::File>>,
     last: Zxid,
     scratch: Vec<u8>,
+    /// Bytes appended since an append last wrote the marks.
     since_mark: u64,
+    /// Bytes appended since an append last synced the marks.
     since_mark_sync: u64,
 }
 
 impl<D: Disk> LogWriter<D> {
-    /// Goes on behind `last`, and tells `index` where records lie.
+    /// Creates a writer that appends after `last` and adds the positions of new records to `index`.
     pub fn new(
         disk: D,
         dirs: Dirs,
@@ -114,22 +123,22 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    /// Zxid of the last durable record.
+    /// Returns the zxid of the last durable record.
     pub fn last(&self) -> Zxid {
         self.last
     }
 
-    /// Bytes of the live segment that hold records; 0 between two segments.
+    /// Returns the size of the live segment without preallocated space, or 0 if no segment is open.
     pub fn live_bytes(&self) -> u64 {
         self.live.as_ref().map_or(0, |l| l.mark.size)
     }
 
-    /// Length of the live segment's file, 0 between two segments.
+    /// Returns the file size of the live segment, or 0 if no segment is open.
     pub fn live_file_size(&self) -> u64 {
         self.live.as_ref().map_or(0, |l| l.size)
     }
 
-    /// What the marks say.
+    /// Returns the current durable marks.
     pub fn marks_set(&self) -> &MarkSet {
         self.marks.set()
     }
@@ -138,9 +147,11 @@ impl<D: Disk> LogWriter<D> {
         &mut self.marks
     }
 
-    /// Appends entries in order: as many from the front as fit one write, at least one.
+    /// Appends as many entries from the front of `entries` as fit in one write, and always at least one.
     pub fn append<E: LogEntry>(&mut self, entries: &[E], space: &mut Space<D>) -> Result<Appended> {
-        let first = entries.first().ok_or_else(|| StorageError::bug("an empty batch"))?.zxid();
+        let first = entries.first().ok_or_else(|| StorageError::bug("attempt to append an empty batch to the log"))?.zxid();
+        // Validate the batch before touching the disk, so that an invalid batch does not leave an empty
+        // segment.
         let count = self.frame(entries)?;
         if self.live.is_none() {
             let live = self.create(first, space)?;
@@ -155,13 +166,16 @@ impl<D: Disk> LogWriter<D> {
         Ok(Appended { upto: Durable::new(last, &synced), count, bytes })
     }
 
-    /// Frames entries into the scratch buffer and checks that they follow each other.
+    /// Frames entries into the scratch buffer and checks that their zxids are consecutive. Returns how many
+    /// were framed.
     fn frame<E: LogEntry>(&mut self, entries: &[E]) -> Result<usize> {
         self.scratch.clear();
         let mut last = self.last;
         let mut count = 0;
         for e in entries {
             let (zxid, entry) = (e.zxid(), e.bytes());
+            // Recovery relies on this limit: it treats valid records further than `LOG_BATCH_BYTES` past an
+            // invalid one as proof of damage.
             if count > 0 && self.scratch.len() + entry.len() + FRAME > LOG_BATCH_BYTES {
                 break;
             }
@@ -169,7 +183,7 @@ impl<D: Disk> LogWriter<D> {
                 return Err(StorageError::bug(format!("transaction {zxid} cannot follow {last} in the log")));
             }
             if entry.len() < LOG_ENTRY_MIN_BYTES || format::entry_zxid(entry) != Some(zxid) {
-                return Err(StorageError::bug(format!("the entry of {zxid} does not carry its zxid")));
+                return Err(StorageError::bug(format!("the encoded transaction {zxid} is too short or contains a different zxid")));
             }
             format::frame(entry, &mut self.scratch);
             last = zxid;
@@ -178,6 +192,8 @@ impl<D: Disk> LogWriter<D> {
         Ok(count)
     }
 
+    /// Writes and syncs the scratch buffer, which holds the first `count` entries. Returns the proof of the
+    /// sync and the last zxid.
     fn write<E: LogEntry>(
         &mut self,
         entries: &[E],
@@ -190,6 +206,8 @@ impl<D: Disk> LogWriter<D> {
         grow(live, at, need, self.rules.pre_alloc_size, space)?;
         if let Err(e) = live.file.write_all_at(&self.scratch, at) {
             let e = StorageError::io("cannot write", &live.path, &e);
+            // Part of the batch may have reached the file. `mark.size` has not advanced, so a retry writes at
+            // the same offset after removing that part.
             if e.is_full() {
                 space.give_up_reserve();
                 live.rest = true;
@@ -197,7 +215,8 @@ impl<D: Disk> LogWriter<D> {
             return Err(e);
         }
         let synced = if self.rules.force_sync {
-            // Even "no room" is final here: what a failed sync covered may be gone.
+            // A failed sync is fatal even if the cause is a full disk. The kernel may have dropped the
+            // unwritten pages, so a second sync could succeed without making them durable.
             match live.file.sync() {
                 Err(_) if mutant::on("sync-failure-ignored") => live.file.sync_waived(),
                 done => {
@@ -207,6 +226,8 @@ impl<D: Disk> LogWriter<D> {
         } else {
             live.file.sync_waived()
         };
+        // Advance the index and the mark only now, so that they never describe a batch whose write or sync
+        // failed.
         if at >= live.place_at
             && let Some(zxid) = entries.first().map(E::zxid)
         {
@@ -226,21 +247,26 @@ impl<D: Disk> LogWriter<D> {
         Ok((synced, live.mark.last))
     }
 
-    /// Cuts off what arrived of a write that found no room. Other records may come in the place of those, and
-    /// none of them must ever be read behind these.
+    /// Truncates the live segment to its last record if a failed write may have left bytes after it.
+    ///
+    /// The failed batch may be abandoned and a shorter one written in its place. Complete records of the
+    /// failed batch could then remain after the new ones, where recovery would find them.
     pub fn cut_rest(&mut self) -> Result<()> {
         let Some(live) = self.live.as_mut().filter(|live| live.rest) else { return Ok(()) };
         let io = |doing, e: std::io::Error| StorageError::io(doing, &live.path, &e);
-        live.file.set_len(live.mark.size).map_err(|e| io("cannot cut", e))?;
+        live.file.set_len(live.mark.size).map_err(|e| io("cannot truncate", e))?;
         let _cut = live.file.sync().map_err(|e| io("cannot sync", e).final_even_if_full())?;
         (live.size, live.rest) = (live.mark.size, false);
         Ok(())
     }
 
-    /// Rewrites the marks now and then; they may lag, never lead.
+    /// Updates the marks in memory after an append, and writes them if enough bytes have been appended.
+    ///
+    /// Writing them after every append would double the I/O. It is safe for the marks to lag behind the log,
+    /// as long as they are never ahead of it.
     fn note_progress(&mut self, bytes: u64) -> Result<()> {
         let Some(mark) = self.live.as_ref().map(|l| l.mark) else { return Ok(()) };
-        // Without syncs nothing is known to be durable.
+        // With `forceSync=no`, no record is known to be durable.
         if !self.rules.force_sync {
             return Ok(());
         }
@@ -250,7 +276,8 @@ impl<D: Disk> LogWriter<D> {
         let sync = self.since_mark_sync >= MARK_SYNC_BYTES;
         if sync || self.since_mark >= MARK_LAZY_BYTES {
             match self.marks.write(sync) {
-                // The records are durable; marks may lag.
+                // The records are already durable, so a full disk must not fail the append. The marks just
+                // lag further.
                 Err(e) if e.is_full() => {}
                 other => other?,
             }
@@ -268,32 +295,37 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    /// The next append opens a new segment; but one behind whose records the rest of a write may stand is
-    /// gone on with, which cuts that.
+    /// Closes the live segment, so that the next append starts a new one.
+    ///
+    /// A segment that may end in a partial write stays open, so that the next append can remove those bytes
+    /// first.
     pub fn roll(&mut self) {
         if let Some(live) = self.live.take_if(|live| !live.rest) {
             release(live);
         }
     }
 
-    /// History goes on behind `last` in a new segment (after a truncation or an installed snapshot).
+    /// Makes the next append start a new segment that follows `last`. Used after a truncation or a snapshot
+    /// installation.
     pub fn restart(&mut self, last: Zxid) {
         self.live.take().into_iter().for_each(release);
         self.last = last;
     }
 
-    /// Makes a segment whose first record will be `first`.
+    /// Creates a segment whose first record will have the zxid `first`.
     fn create(&mut self, first: Zxid, space: &mut Space<D>) -> Result<Live<D::File>> {
         let path = self.dirs.log().join(log_name(first));
         let io = |doing: &str, e: std::io::Error| StorageError::io(doing, &path, &e);
-        // Whoever waives syncs does not want to wait for the medium; a log may write to it directly.
+        // `create_log` may choose direct I/O, where each write waits for the device. That would defeat the
+        // purpose of `forceSync=no`.
         let made =
             if self.rules.force_sync { self.disk.create_log(&path) } else { self.disk.create_new(&path) };
         let file = match made {
             Ok(file) => file,
-            // Left by an attempt of this run that met a full medium, without a record in it.
+            // An earlier attempt by this process created the file, but ran out of space before it wrote a
+            // record.
             Err(e) if e.kind() == std::io::ErrorKind::AlreadyExists => self.reuse(&path)?,
-            Err(e) => return Err(io("cannot make the log segment", e)),
+            Err(e) => return Err(io("cannot create the log segment", e)),
         };
         let header = format::header();
         let mut sum = Adler32::new();
@@ -304,6 +336,10 @@ impl<D: Disk> LogWriter<D> {
         let mut live = Live { file, path: path.clone(), mark, sum, size, rest: false, place_at };
         live.file.write_all_at(&header, 0).map_err(|e| io("cannot write", e))?;
         grow(&mut live, size, 0, self.rules.pre_alloc_size, space)?;
+        // Sync the contents, then the directory entry, then the mark. A crash before the mark is written
+        // leaves at most a segment without records, which recovery removes. Because the mark precedes the
+        // first record, recovery knows that Oxkeeper wrote the segment and can treat a hole in the last batch
+        // as an interrupted group commit.
         if self.rules.force_sync {
             let _contents = live.file.sync().map_err(|e| io("cannot sync", e).final_even_if_full())?;
             let dir = self.dirs.log();
@@ -316,12 +352,15 @@ impl<D: Disk> LogWriter<D> {
             self.marks.change(|s| s.put(SegmentMark { size: 0, ..mark }));
         }
         self.marks.write(self.rules.force_sync)?;
-        // The first records are noted at once: a segment that is known to hold some is missed when it is gone.
+        // Make the first append write the marks immediately. Recovery can detect the loss of this segment
+        // only if the marks show that it held records.
         self.since_mark = MARK_LAZY_BYTES;
         self.since_mark_sync = 0;
         Ok(live)
     }
 
+    /// Reopens and empties a segment file that a failed call to `create` left. Fails if the file contains a
+    /// record.
     fn reuse(&self, path: &std::path::Path) -> Result<D::File> {
         let mut reader = super::read::SegmentReader::open(&self.disk, path)?;
         if reader.next_entry()?.is_some() {
@@ -329,26 +368,29 @@ impl<D: Disk> LogWriter<D> {
                 path,
                 0,
                 None,
-                "a log segment of this name holds records already",
+                "a log segment with this name already exists and contains records",
             ));
         }
         let mut file = self.disk.open_write(path).map_err(|e| StorageError::io("cannot open", path, &e))?;
-        file.set_len(0).map_err(|e| StorageError::io("cannot cut", path, &e))?;
+        file.set_len(0).map_err(|e| StorageError::io("cannot truncate", path, &e))?;
         Ok(file)
     }
 }
 
-/// Gives the room back that a segment does not need any more.
+/// Closes a segment and frees its unused preallocated space.
 fn release<F: DiskFile>(mut live: Live<F>) {
     live.file.release(live.mark.size);
 }
 
+/// Returns the checksum of the first record in `framed`, which is the low half of an 8-byte field.
 fn first_checksum(framed: &[u8]) -> u32 {
     framed.get(4..8).and_then(|b| b.try_into().ok()).map_or(0, u32::from_be_bytes)
 }
 
-/// Lets the file reach beyond `at + need` by the rule of the preallocation; without room for a
-/// whole step by a small one, at last with the reserve.
+/// Preallocates space for a write of `need` bytes at offset `at`.
+///
+/// The file normally grows by `step` (`preAllocSize`), as in ZooKeeper. If there is not enough space for
+/// that, it grows by a small step instead, and as a last resort the reserve file is released.
 fn grow<D: Disk>(
     live: &mut Live<D::File>,
     at: u64,
@@ -367,7 +409,7 @@ where
         return Ok(());
     }
     let small = end.max(live.size) + DISK_SMALL_STEP.min(step);
-    // A whole step must not be what makes the disk full.
+    // Use a small step if preallocating a full one would itself leave the disk short of space.
     if step > 0 && !space.has_room_for(target - live.size) {
         target = target.min(small);
     }
@@ -380,7 +422,7 @@ where
         grown = attempt(small);
     }
     if is_full(&grown) && end <= live.size {
-        // What is reserved already is enough for now.
+        // The file cannot grow, but this write fits in the space that is already preallocated.
         return Ok(());
     }
     live.size = grown.map_err(|e| StorageError::io("cannot extend", &live.path, &e))?;

@@ -1,8 +1,7 @@
-//! Are these the directories of a server, and may it use them?
+//! Checks that the data directories exist, are writable and have not been swapped, and locks them against
+//! other processes.
 //!
-//! # Invariants
-//!
-//! * Only a missing `version-2` folder is made, and only with `datadir.autocreate`.
+//! A missing `version-2` directory is created only if `datadir.autocreate` is set.
 
 use super::Rules;
 use crate::disk::Disk;
@@ -11,14 +10,16 @@ use crate::storage::log_witness;
 use crate::storage::names::{self, Dirs};
 use std::path::Path;
 
-/// Checks, and makes what may be made (`FileTxnSnapLog`'s constructor).
+/// Checks both data directories, and creates missing ones if that is allowed (the constructor of
+/// `FileTxnSnapLog`).
 pub fn check_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules) -> Result<()> {
     prepare(disk, &dirs.log(), "dataLogDir", rules.datadir_autocreate)?;
     prepare(disk, &dirs.snap(), "dataDir", rules.datadir_autocreate)?;
     check_contents(disk, dirs)
 }
 
-/// Refuses files of the other directory; missing directories have none.
+/// Fails if `dataLogDir` contains snapshots or `dataDir` contains logs, unless they are the same directory. A
+/// missing directory passes the check.
 fn check_contents<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     if dirs.are_separate() {
         refuse(disk, &dirs.log(), "snapshot.", "snapshots", "dataLogDir")?;
@@ -27,11 +28,14 @@ fn check_contents<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     Ok(())
 }
 
-/// What a start would refuse by the names of files and directories; nothing is made. A server that can learn from
-/// others (`alone` is false) needs no snapshot.
+/// Runs the startup checks that do not need to read logs or snapshots, without creating anything.
+///
+/// `alone` is true for a standalone server. A member of an ensemble can fetch lost data from its leader, so
+/// missing snapshots or a lost `dataLogDir` are not errors for it.
 pub fn foresee<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, alone: bool) -> Result<()> {
     let (log, snap) = (dirs.log(), dirs.snap());
     let exists = |dir: &Path| disk.exists(dir).unwrap_or(false);
+    // `check_dirs` would create the missing directories, so check only the contents of those that exist.
     if rules.datadir_autocreate && !(exists(&log) && exists(&snap)) {
         check_contents(disk, dirs)?;
     } else {
@@ -48,7 +52,7 @@ pub fn foresee<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, alone: bool) -> Re
     Ok(())
 }
 
-/// Keeps the directories for this process; a second server on them is refused.
+/// Locks the data directories for this process, so that a second server cannot use them.
 pub fn lock_dirs<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     let own = dirs.own();
     let io = |e: std::io::Error| StorageError::io("cannot lock", &own, &e);
@@ -57,36 +61,38 @@ pub fn lock_dirs<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     }
     match disk.lock(&own) {
         Err(e) if e.kind() == std::io::ErrorKind::WouldBlock => Err(StorageError::directory(
-            format!("another process of oxkeeper uses {}", dirs.data_log().display()),
-            "stop it first, or give each server directories of its own",
+            format!("another oxkeeper process is using {}", dirs.data_log().display()),
+            "stop that process first, or give each server its own directories",
         )),
         other => other.map_err(io),
     }
 }
 
+/// Checks that `dir` exists, is writable and can be listed, after creating it if `create` allows. `key` names
+/// the setting in error messages.
 fn prepare<D: Disk>(disk: &D, dir: &Path, key: &str, create: bool) -> Result<()> {
     let unusable = |doing: &str, e: std::io::Error| {
         let e = StorageError::io(doing, dir, &e);
         StorageError { trouble: crate::storage::error::Trouble::Directory, ..e }
     };
-    if !disk.exists(dir).map_err(|e| unusable("cannot look for", e))? {
+    if !disk.exists(dir).map_err(|e| unusable("cannot check for", e))? {
         if !create {
             let what = format!("{} does not exist and datadir.autocreate is false", dir.display());
-            return Err(StorageError::directory(what, format!("make it, or correct {key}")));
+            return Err(StorageError::directory(what, format!("create the directory, or correct {key}")));
         }
-        make(disk, dir).map_err(|e| unusable("cannot make", e))?;
+        make(disk, dir).map_err(|e| unusable("cannot create", e))?;
     }
-    if !disk.writable(dir).map_err(|e| unusable("cannot look at", e))? {
+    if !disk.writable(dir).map_err(|e| unusable("cannot check the permissions of", e))? {
         let what = format!("{} is not writable", dir.display());
         return Err(StorageError::directory(
             what,
-            "give it to the user of the server (chown), or mount it writable",
+            "make the user that runs the server its owner (chown), or mount the file system read-write",
         ));
     }
     disk.list(dir).map(drop).map_err(|e| unusable("cannot list", e))
 }
 
-/// Makes the folder and its parents; all of their names are durable on return.
+/// Creates `dir` and its missing parents, and syncs the directory entry of each.
 fn make<D: Disk>(disk: &D, dir: &Path) -> std::io::Result<()> {
     let mut missing = Vec::new();
     for d in dir.ancestors() {
@@ -103,6 +109,7 @@ fn make<D: Disk>(disk: &D, dir: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
+/// Fails if `dir` contains a file whose name starts with `prefix`.
 fn refuse<D: Disk>(disk: &D, dir: &Path, prefix: &str, what: &str, key: &str) -> Result<()> {
     if !disk.exists(dir).unwrap_or(true) {
         return Ok(());
@@ -110,8 +117,9 @@ fn refuse<D: Disk>(disk: &D, dir: &Path, prefix: &str, what: &str, key: &str) ->
     match names::names(disk, dir)?.into_iter().find(|n| n.starts_with(prefix)) {
         None => Ok(()),
         Some(name) => Err(StorageError::directory(
-            format!("{} holds {what} ({name}) and should not", dir.display()),
-            format!("check {key} and its counterpart: were they swapped or changed? Nothing was changed"),
+            format!("{} contains {what} ({name}), which do not belong there", dir.display()),
+            format!("check {key}: dataDir and dataLogDir may have been swapped or changed; nothing was \
+                 changed on disk"),
         )),
     }
 }

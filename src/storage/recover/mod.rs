@@ -1,12 +1,16 @@
-//! From the directories to a state: the newest snapshot that holds, then the log behind it.
+//! Recovery at startup: loads the newest valid snapshot and replays the log after it.
+//!
+//! Recovery has two phases. The first ([`examine`]) reads the files, builds the database and decides whether
+//! the history is complete. The second removes the remains of interrupted writes and syncs the files.
 //!
 //! # Invariants
 //!
-//! * A refusal changes nothing on the medium: everything is read and judged first, and only
-//!   then cut, removed and synced.
-//! * What recovery hands on is durable when it returns: a process that was killed may have left
-//!   records that no sync covered yet.
-//! * Nothing that a mark calls durable, or a damaged snapshot held, is missing from what is handed on.
+//! * The first phase does not change any file, so a start that is refused because of damage leaves the files
+//!   as they were.
+//! * The recovered history is durable when [`recover`] returns. This needs a sync, because a killed process
+//!   may have left records that exist only in the page cache.
+//! * The recovered history includes every transaction that a durable mark covers or that a damaged snapshot
+//!   contained. Otherwise recovery fails.
 
 mod check;
 mod older;
@@ -35,28 +39,29 @@ use crate::limits::SNAPSHOT_CANDIDATES;
 use crate::txn::Record;
 use crate::types::{Zxid, mutant};
 
-/// How storage behaves: the keys of the configuration that concern it.
+/// The configuration settings that affect storage.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Rules {
     pub log: LogRules,
-    /// `snapshot.compression.method`.
+    /// `snapshot.compression.method`: how new snapshots are compressed.
     pub compression: Compression,
-    /// `serializeLastProcessedZxid.enabled`.
+    /// `serializeLastProcessedZxid.enabled`: whether snapshots end with the last processed zxid.
     pub serialize_last_zxid: bool,
-    /// `snapshot.trust.empty`.
+    /// `snapshot.trust.empty`: whether logs without any snapshot are accepted.
     pub trust_empty_snapshot: bool,
-    /// `datadir.autocreate`.
+    /// `datadir.autocreate`: whether missing data directories are created.
     pub datadir_autocreate: bool,
-    /// `db.autocreate`.
+    /// `db.autocreate`: whether a server without any data may start with an empty database.
     pub db_autocreate: bool,
-    /// `selfRepair`: a member with damaged files begins without a history.
+    /// `selfRepair`: whether a member with damaged files starts without a database and fetches one from the
+    /// leader.
     pub self_repair: bool,
-    /// When the disk counts as full.
+    /// The thresholds at which the disk counts as full.
     pub room: Room,
 }
 
 impl Rules {
-    /// From the configuration.
+    /// Extracts the rules from the server's settings.
     pub fn of(s: &settings::Storage) -> Rules {
         Rules {
             log: LogRules {
@@ -81,51 +86,54 @@ impl Default for Rules {
     }
 }
 
-/// An encoded snapshot of an empty database.
+/// The encoded parts of a snapshot of an empty database.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Fresh {
-    /// Encoded sessions and ACL table.
+    /// The encoded sessions and ACL table.
     pub head: Vec<u8>,
-    /// Encoded nodes and end mark.
+    /// The encoded nodes, followed by the end marker.
     pub nodes: Vec<u8>,
-    /// Digest trailer, with digests enabled.
+    /// The digest trailer, if digests are enabled.
     pub digest: Option<ZxidDigest>,
 }
 
-/// Builds the database. `begin` may come again after a snapshot that turned out to be damaged.
+/// Builds the in-memory database from the snapshot and the transactions that recovery reads.
 pub trait Loader: SnapshotVisitor {
-    /// A snapshot follows: forget everything of an earlier attempt.
+    /// Called before a snapshot is read. If a snapshot turns out to be damaged, this is called again for an
+    /// older one, so it must discard everything loaded so far.
     fn begin(&mut self, snapshot: &SnapshotFile);
-    /// The snapshot was read to its end and holds.
+    /// Called after the whole snapshot has been read and its checksums verified. Returning an error rejects
+    /// the snapshot as damaged.
     fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), String>;
-    /// There is no snapshot: start with an empty database, and encode it.
+    /// Called if there is no snapshot. Initializes an empty database and returns it in encoded form.
     fn fresh(&mut self) -> Fresh;
-    /// The next transaction behind the snapshot. An error text is blamed on the log.
+    /// Applies the next transaction after the snapshot. An error is reported as damage to the log.
     fn txn(&mut self, record: Record) -> std::result::Result<(), String>;
 }
 
-/// What recovery found.
+/// The result of a successful recovery.
 pub struct Recovered<D: Disk> {
-    /// Ready to append behind [`Recovered::last`].
+    /// The storage, ready to append after [`RecoveredStorage::last`].
     pub storage: Storage<D>,
-    /// The last zxid of the database; zero if it is empty or [missing](Storage::database).
+    /// The last zxid of the database, or zero if the database is empty or [missing](Storage::database).
     pub last: Zxid,
-    /// The proof that [`Recovered::last`] is durable: the licence for a vote.
+    /// Proof that [`RecoveredStorage::last`] is durable. A member needs it in order to vote.
     pub durable: Durable<Zxid>,
-    /// More may have been promised than what was found: a member must not vote with it before it has
-    /// learned from a leader.
+    /// Whether acknowledged transactions may be missing from the end of the log. If so, the member must
+    /// synchronize with a leader before it votes.
     pub doubtful: bool,
-    /// The snapshot it started from.
+    /// The snapshot that was loaded, if there was one.
     pub snapshot: Option<SnapshotInfo>,
-    /// Transactions replayed behind it.
+    /// Number of transactions replayed after the snapshot.
     pub replayed: u64,
-    /// Length of all log files, for the metrics.
+    /// Total size of the log segments that were read, for the metrics.
     pub log_bytes: u64,
-    /// What an operator may want to know.
+    /// Messages for the server log.
     pub notices: Vec<Notice>,
 }
 
-/// Restores the database (`FileTxnSnapLog.restore`).
+/// Loads the database into `loader`, repairs the effects of a crash, and opens the storage
+/// (`FileTxnSnapLog.restore`).
 pub fn recover<D: Disk, L: Loader>(
     disk: &D,
     dirs: &Dirs,
@@ -134,42 +142,47 @@ pub fn recover<D: Disk, L: Loader>(
 ) -> Result<Recovered<D>> {
     check_dirs(disk, dirs, rules)?;
     lock_dirs(disk, dirs)?;
+    // Finish any interrupted move of damaged files first, because a half-moved directory could look like a
+    // valid but shorter history. A member that has set files aside has lost data, so it must not create an
+    // empty database and vote with it.
     let relearns = set_aside::resume(disk, dirs)?;
     let rules = Rules { db_autocreate: rules.db_autocreate && !relearns, ..rules.clone() };
     log_witness::check(disk, dirs)?;
     let index = LogIndex::default();
     let examined = examine_and_index(disk, dirs, &rules, loader, &index)?;
     let recovered = complete(disk, dirs, &rules, examined, index)?;
+    // The previous run installed the leader's snapshot, but crashed before it removed the marker.
     if relearns && recovered.storage.database() == Database::Present {
         set_aside::learned(disk, dirs)?;
     }
     Ok(recovered)
 }
 
-/// What a start would find; nothing was changed yet.
+/// The result of the first, read-only phase of recovery.
 pub struct Examined {
-    /// The snapshot it would start from.
+    /// The snapshot that was loaded, if there was one.
     pub snapshot: Option<SnapshotInfo>,
-    /// The last zxid it would have.
+    /// The last zxid of the database.
     pub last: Zxid,
-    /// Transactions behind the snapshot.
+    /// Number of transactions replayed after the snapshot.
     pub replayed: u64,
-    /// What an operator may want to know.
+    /// Messages for the server log.
     pub notices: Vec<Notice>,
     file: Option<SnapshotFile>,
     replay: replay::Replay,
     marks: Option<MarkSet>,
+    /// The zxid of a snapshot whose installation was interrupted and has to be completed.
     installed: Option<Zxid>,
-    /// An empty database, where there is no snapshot.
+    /// The encoded empty database, if there is no snapshot.
     fresh: Option<Fresh>,
 }
 
-/// Reads and judges everything that a start would, and changes nothing.
+/// Runs the first phase of recovery: loads the database and checks the files, without changing them.
 pub fn examine<D: Disk, L: Loader>(disk: &D, dirs: &Dirs, rules: &Rules, loader: &mut L) -> Result<Examined> {
     examine_and_index(disk, dirs, rules, loader, &LogIndex::default())
 }
 
-/// The same; `index` learns where records lie.
+/// Like [`examine`], but also adds the positions of the records to `index`.
 pub(super) fn examine_and_index<D: Disk, L: Loader>(
     disk: &D,
     dirs: &Dirs,
@@ -180,7 +193,7 @@ pub(super) fn examine_and_index<D: Disk, L: Loader>(
     examine_against(disk, dirs, rules, loader, index, Marks::load(disk, dirs))
 }
 
-/// Judges the files by the given marks, whichever are on disk.
+/// Like [`examine_and_index`], but checks the files against `marks` instead of the marks on disk.
 fn examine_against<D: Disk, L: Loader>(
     disk: &D,
     dirs: &Dirs,
@@ -193,14 +206,18 @@ fn examine_against<D: Disk, L: Loader>(
     let installed = installed(disk, dirs, marks.as_ref())?;
     let mut found = load_snapshot(disk, dirs, installed, loader, &mut notices)?;
     let mut logs = names::logs(disk, &dirs.log())?;
+    // The previous run crashed after renaming a leader's snapshot into place, but before it finished removing
+    // the old history. The remaining logs and segment marks belong to that history and must be ignored.
     if let Some(z) = installed {
-        notices.push(Notice(format!("the installation of snapshot {z} was interrupted and is completed")));
+        notices.push(Notice(format!("the installation of snapshot {z} was interrupted; completing it now")));
         logs.clear();
         let (number, doubtful) = marks.map_or((0, false), |m| (m.number, m.doubtful));
         marks = Some(MarkSet { number, floor: z, doubtful, ..MarkSet::default() });
     }
     let mut fresh = None;
     if found.info.is_none() {
+        // A server writes `snapshot.0` before its first log, so logs without a snapshot normally mean that
+        // snapshots were lost. Only ZooKeeper 3.4 and older leave such a directory legitimately.
         if !logs.is_empty() && !rules.trust_empty_snapshot {
             return Err(no_snapshot(dirs));
         }
@@ -209,16 +226,22 @@ fn examine_against<D: Disk, L: Loader>(
     let base = found.info.map(|i| i.zxid);
     let expected = replay::Expected { marks: marks.as_ref(), room: rules.log.pre_alloc_size };
     let replay = replay::replay(disk, dirs, base, &logs, expected, loader, index, &mut notices)?;
+    // The replay has shown that the remaining records have no gaps. These checks detect data that is missing
+    // without leaving a visible gap.
     let reached = check_reach(dirs, &found, &replay, marks.as_ref());
     let judged = reached.and_then(|()| check_passed(disk, &found, &logs, replay.last));
-    // A medium that fails is to be replaced, whatever else is wrong.
+    // If an I/O error made a snapshot unreadable, report that error instead. A failing disk has to be
+    // replaced, whatever else is wrong.
     judged.map_err(|e| found.unread.take().unwrap_or(e))?;
     let (last, replayed) = (replay.last, replay.delivered);
     let Found { info: snapshot, file, .. } = found;
     Ok(Examined { snapshot, last, replayed, notices, file, replay, marks, installed, fresh })
 }
 
-/// Cuts, removes and syncs what the examination said, and opens the storage.
+/// Runs the second phase of recovery: applies the repairs that the first phase identified, syncs the files,
+/// and opens the storage.
+///
+/// A crash at any point is safe, because the next recovery repeats the remaining steps.
 fn complete<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -230,7 +253,8 @@ fn complete<D: Disk>(
     let mut known = x.marks;
     let asked_to_install = x.installed.is_some() || known.as_ref().is_some_and(|m| m.installing.is_some());
     if x.replay.doubtful {
-        // Before the cut, which leaves nothing to doubt.
+        // Store the flag before the log is truncated below. A truncated log looks intact, so after a crash
+        // between the two steps the next recovery would have no reason to set it.
         let mut marks = Marks::new(disk.clone(), dirs.clone(), known.unwrap_or_default());
         marks.change(|m| m.doubtful = true);
         marks.settle()?;
@@ -238,11 +262,11 @@ fn complete<D: Disk>(
         for segment in x.replay.segments.iter().filter(|segment| segment.torn) {
             match cut::keep_damaged(disk, dirs, &segment.path, segment.end, last) {
                 Ok(path) => {
-                    notices.push(Notice(format!("the bytes that are cut off are kept in {}", path.display())))
+                    notices.push(Notice(format!("a copy of the bytes removed from the end of the log is saved in {}", path.display())))
                 }
-                // A server has to start on a full disk.
+                // The server must be able to start on a full disk, so it does without the copy.
                 Err(e) if e.is_full() => {
-                    notices.push(Notice(format!("the bytes that are cut off are not kept: {e}")))
+                    notices.push(Notice(format!("cannot save a copy of the bytes removed from the end of the log: {e}")))
                 }
                 Err(e) => return Err(e),
             }
@@ -251,11 +275,15 @@ fn complete<D: Disk>(
     let doubtful = known.as_ref().is_some_and(|m| m.doubtful);
     let (mut set, synced) = repair::settle(disk, dirs, &x.replay, x.file.as_ref(), known, &mut notices)?;
     set.doubtful = doubtful;
+    // Remove the old history while the marks on disk still record the installation, so that a crash here
+    // leads back to this point.
     if let Some(z) = x.installed {
         discard(disk, dirs, z)?;
     }
     if asked_to_install {
-        // Neither copy may ask for it again: a snapshot of ours may get the same name later.
+        // Clear `installing` in both copies of the marks, even if the installation never reached its rename.
+        // This server may later write a snapshot of its own with the same zxid, and the next recovery would
+        // then discard valid logs.
         let mut marks = Marks::new(disk.clone(), dirs.clone(), set);
         marks.settle()?;
         set = marks.set().clone();
@@ -263,12 +291,15 @@ fn complete<D: Disk>(
     let mut database = Database::Present;
     match x.fresh {
         Some(fresh) if x.replay.segments.is_empty() => database = start_fresh(disk, dirs, rules, &fresh)?,
-        // The logs were trusted for this start alone: the next one finds the snapshot that they follow.
+        // There are logs but no snapshot, which `snapshot.trust.empty` allowed. Write the empty snapshot that
+        // the logs start from, so that later starts do not need the setting.
         Some(fresh) => write_empty(disk, dirs, rules, &fresh)?,
         None => {}
     }
+    // Remove `initialize` only after the empty snapshot is durable. In the opposite order a crash could leave
+    // neither.
     repair::remove_initialize(disk, dirs)?;
-    // A record beyond the end of the log describes files that have since been replaced.
+    // A recorded commit point beyond the end of the log refers to files that have since been replaced.
     committed::forget_after(disk, dirs, last)?;
     if database == Database::Present {
         let mut marks = Marks::new(disk.clone(), dirs.clone(), set);
@@ -281,7 +312,11 @@ fn complete<D: Disk>(
     Ok(Recovered { storage, last, durable, doubtful, snapshot, replayed, log_bytes, notices })
 }
 
-/// The snapshot whose installation was interrupted after the old history had become void.
+/// Returns the zxid of a snapshot whose installation was interrupted after its commit point, which is the
+/// rename to its final name.
+///
+/// If the marks record an installation but no such snapshot exists, the old history is still valid and the
+/// result is `None`.
 fn installed<D: Disk>(disk: &D, dirs: &Dirs, marks: Option<&MarkSet>) -> Result<Option<Zxid>> {
     let Some(zxid) = marks.and_then(|m| m.installing) else { return Ok(None) };
     let there = names::snapshots(disk, &dirs.snap())?.iter().any(|s| s.zxid == zxid);
@@ -296,23 +331,27 @@ fn no_snapshot(dirs: &Dirs) -> StorageError {
             dirs.log().display(),
             dirs.snap().display()
         ),
-        cure: "check dataDir and dataLogDir; restore a snapshot; only when upgrading from ZooKeeper 3.4 set \
-               snapshot.trust.empty=true for one start; nothing was changed"
+        cure: "check dataDir and dataLogDir, or restore a snapshot; if you are upgrading from ZooKeeper \
+             3.4 (and only then), set snapshot.trust.empty=true for one start; nothing was changed"
             .into(),
         place: None,
     }
 }
 
+/// The result of searching for a usable snapshot.
 #[derive(Default)]
 struct Found {
     info: Option<SnapshotInfo>,
     file: Option<SnapshotFile>,
-    /// Snapshots that were complete once and are damaged now, newest first.
+    /// Newer snapshots that were skipped because they are damaged or unreadable, newest first. Snapshots that
+    /// were never completely written are not included.
     damaged: Vec<SnapshotFile>,
-    /// The medium did not let one of them be read.
+    /// The first I/O error that made one of those snapshots unreadable.
     unread: Option<StorageError>,
 }
 
+/// Loads the newest usable snapshot into `loader`. If `newest` is set, snapshots with a greater zxid are
+/// ignored.
 fn load_snapshot<D: Disk, L: Loader>(
     disk: &D,
     dirs: &Dirs,
@@ -328,7 +367,7 @@ fn load_snapshot<D: Disk, L: Loader>(
         match load_one(disk, &snapshot, loader) {
             Ok(None) => {
                 notices
-                    .push(Notice(format!("{} is not complete and was passed over", snapshot.path.display())));
+                    .push(Notice(format!("skipping the incomplete snapshot {}", snapshot.path.display())));
             }
             Ok(Some(info)) => {
                 found.info = Some(info);
@@ -336,6 +375,8 @@ fn load_snapshot<D: Disk, L: Loader>(
                 return Ok(found);
             }
             Err(e) if e.trouble == Trouble::Bug => return Err(e),
+            // An older snapshot can take its place if the logs cover the difference. The caller checks that
+            // after the replay.
             Err(e) => {
                 notices.push(Notice(format!("a snapshot cannot be used, trying an older one: {e}")));
                 if e.trouble == Trouble::Failed {
@@ -346,13 +387,15 @@ fn load_snapshot<D: Disk, L: Loader>(
             }
         }
     }
+    // No snapshot could be loaded. If any was damaged, the server had data and must not be treated as a new,
+    // empty one.
     match found.unread.take().or(first_error) {
         Some(e) => Err(e),
         None => Ok(found),
     }
 }
 
-/// Loads a snapshot; `None` if it never was complete.
+/// Loads one snapshot. Returns `None` if the file was never completely written.
 fn load_one<D: Disk, L: Loader>(
     disk: &D,
     snapshot: &SnapshotFile,
@@ -368,21 +411,25 @@ fn load_one<D: Disk, L: Loader>(
     Ok(Some(info))
 }
 
-/// What is known to have been there must have been reached.
+/// Checks that the recovered history is not shorter than the history that the server is known to have had,
+/// according to a damaged snapshot or to the marks.
 fn check_reach(dirs: &Dirs, found: &Found, replay: &replay::Replay, marks: Option<&MarkSet>) -> Result<()> {
     let last = replay.last;
     if let Some(s) = found.damaged.first().filter(|s| s.zxid > last) {
         let what =
-            format!("the newest snapshot is damaged, and the older ones with the logs reach only {last}");
+            format!("the newest snapshot is damaged, and the older snapshots and the logs only reach {last}");
         return Err(StorageError::damage(&s.path, 0, Some(s.zxid), what));
     }
+    // The marks do not apply if ZooKeeper has used the directory since they were written, because it may have
+    // truncated the history legitimately.
     let counts = replay.marks_count && !mutant::on("damage-cut");
     if let Some(m) = marks.filter(|m| counts && m.floor > last) {
         let mut what =
-            format!("history was durable up to {}, but snapshots and logs reach only {last}", m.floor);
+            format!("history was durable up to {}, but the snapshots and logs only reach {last}", m.floor);
         if replay.segments.is_empty() {
             what.push_str(
-                ": version-2 has an older snapshot and no transaction log, as after a restore by a tool for ZooKeeper",
+                ": version-2 contains an older snapshot and no transaction log, which is typical after \
+                 a restore with a ZooKeeper tool",
             );
         }
         return Err(StorageError::damage(&dirs.log(), 0, last.next(), what).cured_by(marked_cure(dirs)));
@@ -390,22 +437,26 @@ fn check_reach(dirs: &Dirs, found: &Found, replay: &replay::Replay, marks: Optio
     Ok(())
 }
 
-/// What a damaged snapshot held must stand in the logs. One that a leader sent replaced them, and a log
-/// may lack what was applied before its own disk had it: then the next epoch's first record would
-/// follow the older snapshot's state as if nothing had been between them.
+/// Checks that the logs contain the last transaction of each damaged snapshot that was skipped.
+///
+/// A snapshot can include transactions that the local log never had: it may have come from a leader, or it
+/// may include transactions that were applied before they reached the local disk. The replay does not notice
+/// such a gap if the next record starts a new epoch, because that record may follow any earlier zxid.
 fn check_passed<D: Disk>(disk: &D, found: &Found, logs: &[LogFile], last: Zxid) -> Result<()> {
     let behind = found.damaged.iter().filter(|s| s.zxid <= last && !mutant::on("damaged-snapshot-skipped"));
     for s in behind {
         if !stands(disk, logs, s.zxid)? {
-            let what = "the snapshot is damaged, and the logs do not hold what led to it";
+            let what = "the snapshot is damaged, and the logs do not contain the transactions needed to rebuild it";
             return Err(StorageError::damage(&s.path, 0, Some(s.zxid), what));
         }
     }
     Ok(())
 }
 
-/// Is the transaction in the logs? An epoch's beginning never is: there it is enough that its log was
-/// not replaced.
+/// Returns whether the transaction `zxid` is in the logs.
+///
+/// A zxid with counter 0 marks the start of an epoch and is never logged. For such a zxid it is enough that
+/// an earlier segment exists, which shows that no installed snapshot has replaced the logs.
 fn stands<D: Disk>(disk: &D, logs: &[LogFile], zxid: Zxid) -> Result<bool> {
     let Some(log) = names::logs_after(logs, zxid).first().filter(|l| l.first <= zxid) else {
         return Ok(false);
@@ -422,7 +473,7 @@ fn stands<D: Disk>(disk: &D, logs: &[LogFile], zxid: Zxid) -> Result<bool> {
     Ok(false)
 }
 
-/// The cure where marks contradict the files.
+/// Returns the remedy for files that contain less history than the marks record.
 pub(crate) fn marked_cure(dirs: &Dirs) -> String {
     let log_dir = if dirs.are_separate() {
         format!(" --data-log-dir {}", dirs.data_log().display())
@@ -430,17 +481,18 @@ pub(crate) fn marked_cure(dirs: &Dirs) -> String {
         String::new()
     };
     format!(
-        "restore the data directory from another member or a backup; if an older state was put there on purpose, \
-         stop all members, run oxkeeper restore --accept-older --data-dir {}{log_dir} on each, and start them again; \
-         nothing was changed",
+        "restore the data directory from another member or a backup; if you restored an older state on \
+         purpose, stop all members, run oxkeeper restore --accept-older --data-dir {}{log_dir} on each, \
+         and start them again; nothing was changed",
         dirs.data().display()
     )
 }
 
-/// Nothing was there: writes `snapshot.0` if an empty database may be trusted.
+/// Handles a server that has neither snapshots nor logs. Writes `snapshot.0` if `db.autocreate` or the file
+/// `initialize` allows an empty database, and otherwise reports the database as missing.
 fn start_fresh<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, fresh: &Fresh) -> Result<Database> {
     let path = dirs.initialize();
-    let asked = disk.exists(&path).map_err(|e| StorageError::io("cannot look for", &path, &e))?;
+    let asked = disk.exists(&path).map_err(|e| StorageError::io("cannot check for", &path, &e))?;
     if !asked && !rules.db_autocreate && !mutant::on("emptied-disk-trusted") {
         return Ok(Database::Missing);
     }
@@ -448,7 +500,7 @@ fn start_fresh<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, fresh: &Fresh) -> 
     Ok(Database::Present)
 }
 
-/// Writes `snapshot.0`, which all logs follow.
+/// Writes `snapshot.0`, the snapshot of the empty database from which the first log starts.
 fn write_empty<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, fresh: &Fresh) -> Result<()> {
     let mut writer = SnapshotWriter::begin(disk, &dirs.snap(), Zxid::ZERO, &fresh.head, rules.compression)?;
     writer.chunk(&fresh.nodes)?;

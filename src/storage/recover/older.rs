@@ -1,8 +1,9 @@
-//! Recognizes a database that is intact in itself, but older than the one that this server has had.
+//! Recognizes a database that is intact, but older than the one that this server had before.
 //!
-//! Tools for ZooKeeper restore by emptying `version-2` and putting a snapshot there. The durable marks lie outside that
-//! directory and still describe the later history, so a start treats the files as damaged. It has to: a member that lost
-//! its logs by accident looks the same. Only an operator can tell the two apart.
+//! Backup tools for ZooKeeper restore by emptying `version-2` and copying a snapshot into it. The durable
+//! marks are stored outside that directory and still describe the newer history, so recovery treats the files
+//! as damaged. It has to, because a member that lost its logs by accident looks exactly the same. Only an
+//! operator can distinguish the two cases, and confirms a restore with `oxkeeper restore --accept-older`.
 
 use super::{Fresh, Loader, Rules, examine_against};
 use crate::disk::Disk;
@@ -17,29 +18,33 @@ use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
 use std::path::PathBuf;
 
-/// A database that a start refuses only because the server has had a later one.
+/// Describes a database that recovery rejects only because the server previously had a newer one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct OlderState {
-    /// Where the files end.
+    /// The last zxid in the snapshots and logs.
     pub last: Zxid,
-    /// The latest transaction that the server is known to have had.
+    /// The highest zxid that the server is known to have had.
     pub had: Zxid,
 }
 
-/// Reads the files and changes nothing. Returns `None` if they agree with the marks.
+/// Checks whether the files hold an older state than the marks record, without changing anything.
+///
+/// Returns `None` if there are no marks or if the files agree with them.
 ///
 /// # Errors
 ///
-/// The files are damaged in themselves, or there is no snapshot.
+/// Fails if there is no snapshot, or if the files are damaged even when the marks are ignored.
 pub fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<OlderState>> {
     let examine =
         |marks| examine_against(disk, dirs, &Rules::default(), &mut Discard, &LogIndex::default(), marks);
+    // Examine the files twice, without and with the marks. If only the second pass finds damage, the files
+    // are consistent and merely contradict the marks.
     let unmarked = examine(None)?;
     if unmarked.snapshot.is_none() {
         let what = format!("{} has no complete snapshot", dirs.snap().display());
         return Err(StorageError::directory(
             what,
-            "put the snapshot there first, named snapshot.<zxid in hex>",
+            "copy the snapshot into that directory first, and name it snapshot.<zxid in hex>",
         ));
     }
     let Some(marks) = Marks::load(disk, dirs) else { return Ok(None) };
@@ -52,15 +57,18 @@ pub fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<OlderSt
     }
 }
 
-/// The files that describe the server's history and have to go when it is replaced. Not all of them exist.
+/// Returns the paths of Oxkeeper's files that describe the history and must be removed when it is replaced.
+/// Some of them may not exist.
 ///
-/// The marks come last, so that a start is still refused if the removal is interrupted.
+/// The marks come last in the list, so that the server still refuses the older state if the removal is
+/// interrupted.
 pub fn history_records(dirs: &Dirs) -> Vec<PathBuf> {
     let own = [set_aside::MARKER].into_iter().chain(set_aside::OURS.into_iter().rev());
     own.map(|name| dirs.own().join(name)).collect()
 }
 
-/// Checksums and the order of transactions are verified without building a tree.
+/// A loader that drops all data, used to verify checksums and the order of transactions without building a
+/// tree.
 struct Discard;
 
 impl SnapshotVisitor for Discard {

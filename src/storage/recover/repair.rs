@@ -1,12 +1,12 @@
-//! What recovery changes on the medium, after everything was judged.
+//! The changes that recovery makes to the files after it has examined and accepted them.
 //!
 //! # Invariants
 //!
-//! * Only bytes that no promise can rest on are removed: the rest of a torn write, a newest
-//!   segment without a record, files under construction.
-//! * Everything that the state was made of is synced, names included. What no mark says to be durable is
-//!   written again before: where a sync failed, the system may show what never reached the medium, and call
-//!   it clean from then on; only new writes make the next sync cover it.
+//! * Only the following is removed: the remains of a torn write, segments without records at the end of the
+//!   log, and temporary files. If the remains might be damaged records instead, the caller has already set
+//!   the `doubtful` flag.
+//! * Every file that the database was loaded from is synced, and so is its directory entry.
+//! * Records that may not have been synced are rewritten before they are synced (see `make_durable`).
 
 use super::replay::{Replay, Segment};
 use crate::disk::{Disk, DiskFile, Synced};
@@ -18,7 +18,10 @@ use crate::storage::names::{self, Dirs, SnapshotFile, UNDER_CONSTRUCTION};
 use crate::types::mutant;
 use std::path::Path;
 
-/// Cuts, removes, syncs; returns the marks to go on from, and the evidence of the last sync.
+/// Removes the remains of interrupted writes and syncs the recovered files.
+///
+/// Returns marks that describe the resulting log, and the proof of the final sync. The marks are not written
+/// to disk here.
 pub(super) fn settle<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -29,6 +32,7 @@ pub(super) fn settle<D: Disk>(
 ) -> Result<(MarkSet, Synced)> {
     let mut set = marks.unwrap_or_default();
     let present = names::logs(disk, &dirs.log())?;
+    // Drop the marks of segments that no longer exist, for example after a purge.
     set.segments.retain(|m| present.iter().any(|l| l.first == m.name));
     let newest = replay.segments.iter().rev().find(|s| s.last.is_some()).map(|s| s.name);
     for s in &replay.segments {
@@ -36,17 +40,22 @@ pub(super) fn settle<D: Disk>(
             set.segments.retain(|m| m.name != s.name);
             continue;
         };
+        // Each segment is synced before its mark is raised, so the marks never cover unsynced data.
         keep(disk, s, newest == Some(s.name))?;
         let mark = SegmentMark { name: s.name, size: s.end, sum: s.sum, first: s.first.unwrap_or(0), last };
         set.segments.retain(|m| m.name != s.name);
         set.put(mark);
     }
     set.segments.sort_by_key(|m| m.name);
+    // A crash just after a segment was created leaves it without records. Remove it, because the next segment
+    // may need the same name.
     for s in replay.segments.iter().rev().take_while(|s| s.last.is_none()) {
         disk.remove(&s.path).map_err(|e| StorageError::io("cannot remove", &s.path, &e))?;
-        notices.push(Notice(format!("{} held no transaction and was removed", s.path.display())));
+        notices.push(Notice(format!("removed {}, which contained no transactions", s.path.display())));
     }
     sweep(disk, &dirs.snap())?;
+    // The previous process may have been killed before it synced the snapshot or the directories, so sync
+    // them all before reporting the history as durable.
     if let Some(snapshot) = snapshot {
         sync(disk, &snapshot.path)?;
     }
@@ -58,10 +67,15 @@ pub(super) fn settle<D: Disk>(
     Ok((set, synced))
 }
 
-/// Makes a segment durable up to its last record, without a torn rest, and gives back the room
-/// that its preallocation holds: no record will be added to it. (Older segments without a mark are
-/// another server's, which had synced them before it began the next one.)
+/// Makes a segment durable up to its last valid record, and removes the remains of a torn write. Also frees
+/// its preallocated space, because nothing will be appended to it again.
+///
+/// `newest` is true for the last segment that contains records.
 fn keep<D: Disk>(disk: &D, s: &Segment, newest: bool) -> Result<()> {
+    // Records after the mark may be ones whose sync failed in the previous run. The kernel can keep such
+    // pages in its cache and flag them as clean, so they are readable but a new sync would skip them. Writing
+    // them again makes the sync cover them. This is unnecessary for an older segment without a mark: another
+    // server wrote it, and synced it before starting the next one.
     let unsure = s.marked < s.end && (s.marked > 0 || newest);
     if s.torn || unsure {
         let mut file = disk.open_write(&s.path).map_err(|e| StorageError::io("cannot open", &s.path, &e))?;
@@ -69,22 +83,24 @@ fn keep<D: Disk>(disk: &D, s: &Segment, newest: bool) -> Result<()> {
             write_again(&mut file, s)?;
         }
         match s.torn {
-            true => file.set_len(s.end).map_err(|e| StorageError::io("cannot cut", &s.path, &e))?,
+            true => file.set_len(s.end).map_err(|e| StorageError::io("cannot truncate", &s.path, &e))?,
             false => file.release(s.end),
         }
         let _contents = file.sync().map_err(|e| StorageError::io("cannot sync", &s.path, &e))?;
         return Ok(());
     }
+    // Freeing the space is optional, so it does not matter if the file cannot be opened for writing.
     if let Ok(mut file) = disk.open_write(&s.path) {
         file.release(s.end);
     }
     sync(disk, &s.path)
 }
 
-/// Writes the records behind the mark once more, the same bytes in their place.
+/// Rewrites the bytes between the mark and the end of the last valid record in place, so that the next sync
+/// covers them.
 fn write_again<F: DiskFile>(file: &mut F, s: &Segment) -> Result<()> {
-    let io = |e: std::io::Error| StorageError::io("cannot write again", &s.path, &e);
-    // Without a mark the header is no surer than the records.
+    let io = |e: std::io::Error| StorageError::io("cannot rewrite", &s.path, &e);
+    // If there is no mark, the header may not be durable either.
     let mut at = if s.marked >= HEADER as u64 { s.marked } else { 0 };
     let mut piece = Vec::new();
     while at < s.end {
@@ -104,7 +120,7 @@ fn sync<D: Disk>(disk: &D, path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Removes what an interrupted run had under construction.
+/// Removes the temporary files that an interrupted run left in `dir`.
 fn sweep<D: Disk>(disk: &D, dir: &Path) -> Result<()> {
     for name in names::names(disk, dir)?.iter().filter(|n| n.starts_with(UNDER_CONSTRUCTION)) {
         let path = dir.join(name);
@@ -113,7 +129,7 @@ fn sweep<D: Disk>(disk: &D, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The file that asks for trust in an empty database counts once.
+/// Removes the file `initialize`, which allows an empty database for one start only.
 pub(super) fn remove_initialize<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     let path = dirs.initialize();
     let io = |e: std::io::Error| StorageError::io("cannot remove", &path, &e);

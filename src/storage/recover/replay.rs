@@ -1,13 +1,16 @@
-//! Reads the segments behind a snapshot in order and judges how each of them ends.
+//! Replays the log segments that follow a snapshot, and checks how each segment ends.
+//!
+//! Two irregularities are tolerated because no transaction is lost in either:
+//!
+//! * The log may have a gap that the snapshot covers. A ZooKeeper learner that receives a snapshot from its
+//!   leader keeps appending to the segment that it already had open.
+//! * An older segment may end in invalid data if the next segment starts with the very next zxid.
 //!
 //! # Invariants
 //!
-//! * Records handed on follow the snapshot and each other without a gap; a gap, or a bad record that
-//!   is not the torn end of the last write, is damage and named.
-//! * A gap that the snapshot covers is none: a learner of ZooKeeper's that is sent a snapshot goes on
-//!   in the log file that it had.
-//! * An older segment may end in any way if the next one goes on exactly behind its last record:
-//!   nothing is missing then.
+//! * The transactions passed to the loader follow the snapshot and each other without a gap.
+//! * Any other gap, and any invalid record that cannot be explained by an interrupted final write, is
+//!   reported as damage together with its location.
 
 use super::marked_cure;
 use crate::disk::Disk;
@@ -25,60 +28,71 @@ use crate::types::{Zxid, mutant};
 use std::collections::VecDeque;
 use std::path::PathBuf;
 
-/// One segment as it was read.
+/// What the replay found in one segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Segment {
+    /// The zxid in the file name.
     pub(super) name: Zxid,
     pub(super) path: PathBuf,
     /// Length of the file.
     pub(super) len: u64,
-    /// Behind the last whole record; 0 without a good header.
+    /// Offset of the end of the last valid record, or 0 if the header is invalid.
     pub(super) end: u64,
+    /// Adler-32 checksum of the file up to `end`.
     pub(super) sum: u32,
+    /// Checksum of the first record.
     pub(super) first: Option<u32>,
+    /// The highest zxid in the segment, or `None` if it has no records.
     pub(super) last: Option<Zxid>,
-    /// Bytes behind the end are the rest of a torn write.
+    /// Whether the bytes after `end` are the remains of a torn write and have to be removed.
     pub(super) torn: bool,
-    /// Up to here a mark says that it is durable.
+    /// The offset up to which a mark shows the segment to be durable, or 0 if no mark applies.
     pub(super) marked: u64,
-    /// Another server wrote it anew or cut it: its mark no longer counts.
+    /// Whether another server has recreated or truncated the file, so that its mark no longer applies.
     pub(super) foreign: bool,
 }
 
-/// The outcome.
+/// The result of the replay.
 pub(super) struct Replay {
+    /// The last zxid of the database after the replay.
     pub(super) last: Zxid,
+    /// Number of transactions passed to the loader.
     pub(super) delivered: u64,
     pub(super) segments: Vec<Segment>,
-    /// Nobody else wrote or cut here: the marks' floor counts.
+    /// Whether the `floor` of the marks still applies. It does not if another server has changed the logs, or
+    /// if the directory has been emptied.
     pub(super) marks_count: bool,
-    /// Whole records stand behind the end, and no mark says whether they were ever promised.
+    /// Whether the end of the log could be either a torn write or damage, so that acknowledged transactions
+    /// may be missing.
     pub(super) doubtful: bool,
 }
 
-/// What is known of the segments before they are read.
+/// What is known about the segments before they are read.
 #[derive(Clone, Copy)]
 pub(super) struct Expected<'a> {
     pub(super) marks: Option<&'a MarkSet>,
-    /// How long a segment of ours is made: `preAllocSize`.
+    /// The length to which Oxkeeper preallocates a new segment (`preAllocSize`).
     pub(super) room: u64,
 }
 
+/// The state of a replay in progress.
 struct Pass<'a, L> {
     dirs: &'a Dirs,
+    /// The zxid of the snapshot, or zero if there is none. Transactions up to this one are not applied.
     base: Zxid,
     has_snapshot: bool,
     expected: Expected<'a>,
     loader: &'a mut L,
     notices: &'a mut Vec<Notice>,
+    /// The zxid of the last transaction that was applied. Initially it is `base`.
     last: Zxid,
-    /// Zxids and checksums of the last records, ascending, to know those that were written again.
+    /// The zxids and checksums of the most recent records in ascending order, used to recognize duplicates.
     known: VecDeque<(Zxid, u32)>,
     delivered: u64,
     doubtful: bool,
 }
 
-/// Hands every transaction behind the snapshot to the loader.
+/// Passes every transaction after `snapshot` to `loader`, in order. Does not change any file.
 pub(super) fn replay<D: Disk, L: super::Loader>(
     disk: &D,
     dirs: &Dirs,
@@ -106,6 +120,8 @@ pub(super) fn replay<D: Disk, L: super::Loader>(
     };
     let mut segments = Vec::new();
     for (i, log) in plan.iter().enumerate() {
+        // A crash can leave segments without records at the end of the log. The last segment that has records
+        // is still the one that may end in a torn write, so it is treated as having no successor.
         let next = plan.get(i + 1).filter(|_| newest.is_some_and(|n| i < n)).map(|l| l.first);
         segments.push(pass.segment(disk, log, index, next)?);
     }
@@ -114,7 +130,7 @@ pub(super) fn replay<D: Disk, L: super::Loader>(
     Ok(Replay { last, delivered, segments, marks_count, doubtful })
 }
 
-/// Index of the last segment with at least one whole record.
+/// Returns the position in `plan` of the last segment that has at least one valid record.
 fn newest_with_records<D: Disk>(disk: &D, plan: &[LogFile]) -> Result<Option<usize>> {
     for (i, log) in plan.iter().enumerate().rev() {
         if SegmentReader::open(disk, &log.path)?.next_entry()?.is_some() {
@@ -125,7 +141,8 @@ fn newest_with_records<D: Disk>(disk: &D, plan: &[LogFile]) -> Result<Option<usi
 }
 
 impl<L: super::Loader> Pass<'_, L> {
-    /// Reads one segment; `next` is the name of the following one, `None` for the newest.
+    /// Replays one segment. `next` is the first zxid of the following segment, or `None` if no later segment
+    /// has records.
     fn segment<D: Disk>(
         &mut self,
         disk: &D,
@@ -135,6 +152,8 @@ impl<L: super::Loader> Pass<'_, L> {
     ) -> Result<Segment> {
         let mut reader = SegmentReader::from_start(disk, log, index)?;
         let mark = self.expected.marks.and_then(|m| m.of(log.first)).copied();
+        // Capture the running checksum at the marked offset. The mark of a newly created segment covers only
+        // the header.
         let mut sum_at_mark = mark.filter(|m| m.size == HEADER as u64).map(|_| reader.sum());
         let (mut before, mut last) = (None, None);
         while let Some(entry) = reader.next_entry()? {
@@ -173,30 +192,35 @@ impl<L: super::Loader> Pass<'_, L> {
                 let ours = mark.is_some() && !foreign;
                 segment.torn = self.judge_tail(&reader, end, last, ours)?;
             }
-            // The next one goes on exactly here: nothing is missing, however this one ends.
+            // The next segment starts with the very next zxid, so no transaction is missing, however this
+            // segment ends.
             Some(next) if last.is_some_and(|l| l.next() == Some(next)) => {}
             Some(_) => self.older_tail(&reader, end, last)?,
         }
         Ok(segment)
     }
 
-    /// Checks the place of a record and hands it on if it lies behind the snapshot.
+    /// Checks that a record is in sequence, and passes it to the loader if it comes after the snapshot.
+    /// `before` is the zxid of the previous record in the same segment.
     fn record(&mut self, path: &std::path::Path, entry: &Entry<'_>, before: Option<Zxid>) -> Result<()> {
         let zxid = entry.zxid;
         let newest = self.known.back().map(|(newest, _)| *newest);
-        // Behind what was handed on, or within the snapshot; or where records are written again.
+        // A record is in sequence if the snapshot covers it, or if it follows the last applied transaction.
+        // Within a run of duplicates it may instead follow the previous record, and directly after such a run
+        // it may follow the highest zxid read so far.
         let in_place = zxid <= self.base
             || follows(self.last, zxid)
             || before.is_some_and(|b| follows(b, zxid) || newest.is_some_and(|n| follows(n, zxid)));
+        // Skip duplicates. Only the first of a run is out of sequence, so each run is reported once.
         if newest.is_some_and(|n| zxid <= n) && self.written_again(entry, before) {
             if !in_place {
-                self.notices.push(Notice(format!("{}: transaction {zxid} stands twice", path.display())));
+                self.notices.push(Notice(format!("{}: transaction {zxid} appears twice; ignoring the duplicate", path.display())));
             }
             return Ok(());
         }
         if !in_place || newest.is_some_and(|n| zxid <= n) {
             let (known, what) = (before.unwrap_or(self.last), "transactions are missing or out of order");
-            let what = format!("{what}: {zxid} stands behind {known}");
+            let what = format!("{what}: {zxid} follows {known}");
             return Err(StorageError::damage(path, entry.offset, Some(zxid), what));
         }
         if self.known.len() == LOG_REPEATS {
@@ -214,8 +238,10 @@ impl<L: super::Loader> Pass<'_, L> {
         Ok(())
     }
 
-    /// A follower of ZooKeeper's logs again what it is sent again when it joins a leader for the second
-    /// time: the same bytes. And ZooKeeper may log a failed request under the zxid of the request before it.
+    /// Returns whether `entry` is one of the harmless duplicates that ZooKeeper can write.
+    ///
+    /// A ZooKeeper follower that rejoins a leader logs the transactions that it is sent again, with identical
+    /// bytes. ZooKeeper may also log a failed request under the zxid of the preceding request.
     fn written_again(&self, entry: &Entry<'_>, before: Option<Zxid>) -> bool {
         let failed = entry_kind(entry.bytes) == Some(txn::kind::ERROR) && before == Some(entry.zxid);
         let place = self.known.binary_search_by_key(&entry.zxid, |(zxid, _)| *zxid);
@@ -223,26 +249,31 @@ impl<L: super::Loader> Pass<'_, L> {
         failed || first.is_some_and(|(_, checksum)| *checksum == entry.checksum)
     }
 
+    /// Compares a segment with its mark. Returns whether another server has changed the segment, and fails if
+    /// marked data is missing.
     fn judge_mark(&mut self, log: &LogFile, mark: Option<SegmentMark>, reading: &Reading) -> Result<bool> {
         let Some(mark) = mark else { return Ok(false) };
         match mark.judge(reading) {
             Judgement::Holds => Ok(false),
             Judgement::Foreign => {
-                let text = format!("{} was written or cut by another server", log.path.display());
+                let text = format!("{} was rewritten or truncated by another server, such as ZooKeeper", log.path.display());
                 self.notices.push(Notice(text));
                 Ok(true)
             }
             Judgement::Broken if mutant::on("damage-cut") => Ok(true),
             Judgement::Broken => {
                 let what =
-                    format!("the log was durable up to offset {}, up to zxid {}", mark.size, mark.last);
+                    format!("part of the log is missing or corrupt: it had been synced up to offset {} (zxid {})", mark.size, mark.last);
                 Err(StorageError::damage(&log.path, reading.end, self.last.next(), what)
                     .cured_by(marked_cure(self.dirs)))
             }
         }
     }
 
-    /// The end of the newest segment: regular, torn (true), or damage.
+    /// Checks the bytes after the last valid record of the newest segment.
+    ///
+    /// Returns `true` if they are the remains of a torn write and `false` if they are only padding. Fails if
+    /// they show damage. `ours` is true if the segment has a valid mark, which means that Oxkeeper wrote it.
     fn judge_tail<F: crate::disk::DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,
@@ -253,10 +284,14 @@ impl<L: super::Loader> Pass<'_, L> {
         let from = end.offset.max(HEADER as u64);
         let behind = look_behind(reader, from, last.unwrap_or(Zxid::ZERO))?;
         let foreign = reader.header() == HeaderState::Foreign;
+        // The sectors of a group commit can reach the disk in any order, so a crash can leave valid records
+        // after a hole, but only within one batch. A valid record further away proves that the invalid data
+        // had been synced, so it is damage. Without a mark there is no record of what had been synced, so any
+        // valid record after invalid data is treated as damage.
         let hidden = behind.far.or(behind.first.filter(|_| !ours || foreign));
         if let Some(hidden) = hidden.filter(|_| !mutant::on("damage-cut")) {
-            let why = end.flaw.map_or("zeros stand where a record should", |f| f.text());
-            let what = format!("{why}, but {} at offset {} is whole", hidden.zxid, hidden.offset);
+            let why = end.flaw.map_or("found zeros instead of a record", |f| f.text());
+            let what = format!("{why}, but the valid transaction {} follows at offset {}", hidden.zxid, hidden.offset);
             return Err(StorageError::damage(reader.path(), end.offset, self.last.next(), what));
         }
         if foreign && last.is_none() && !reader.is_empty() {
@@ -264,42 +299,52 @@ impl<L: super::Loader> Pass<'_, L> {
                 reader.path(),
                 0,
                 None,
-                "the file is no transaction log: wrong magic",
+                "the file is not a transaction log: wrong magic number",
             ));
         }
         let torn = end.flaw.is_some() || behind.dirty;
         if torn && mutant::on("torn-tail-refused") {
             return Err(StorageError::damage(reader.path(), from, self.last.next(), "a bad record"));
         }
+        // Valid records follow the invalid data within one batch. This may be an interrupted group commit,
+        // which was never acknowledged. But the marks lag behind the log, so it may also be damage to
+        // acknowledged records. Recovery continues with the shorter history, and the member has to
+        // synchronize with a leader before it votes.
         if let Some(hidden) = behind.first.filter(|_| !mutant::on("damage-cut")) {
             self.doubtful = true;
             let text = format!(
-                "{}: {} at offset {} is whole behind a flaw, and no mark tells whether it was promised: a \
-                 member of an ensemble learns from its leader before it votes",
+                "{}: the valid transaction {} at offset {} follows an invalid record and is dropped, \
+                 although it may have been acknowledged; if this server is in an ensemble, it will \
+                 synchronize with the leader before it votes",
                 reader.path().display(),
                 hidden.zxid,
                 hidden.offset
             );
             self.notices.push(Notice(text));
         }
-        // The room of a segment is durable before its first record. A crash leaves a shorter file only where there was no
-        // room on the disk, or where `preAllocSize` was less: then the doubt costs a wait.
+        // A segment's preallocated length is synced before its first record is written, so a crash does not
+        // normally leave a shorter file that ends in the middle of a record. That can happen only if the disk
+        // was too full to preallocate, or if `preAllocSize` was smaller at the time. In those cases the flag
+        // is a false alarm, which only makes the member wait for a leader.
         if ours && end.flaw == Some(Flaw::Short) && reader.len() < self.expected.room {
             self.doubtful = true;
-            let text = "is shorter than preAllocSize and ends inside a record, as after damage: a member of an ensemble \
-                        learns from its leader before it votes";
+            let text = "is shorter than preAllocSize and ends in the middle of a record, so it may be damaged; \
+                 if this server is in an ensemble, it will synchronize with the leader before it votes";
             self.notices.push(Notice(format!("{} {text}", reader.path().display())));
         }
         if torn {
             let text =
-                format!("{}: an interrupted write behind offset {from} was cut off", reader.path().display());
+                format!("{}: discarding the remains of an interrupted write after offset {from}", reader.path().display());
             self.notices.push(Notice(text));
         }
         Ok(torn)
     }
 
-    /// Behind the end of an older segment no later record may be hidden. (Whether the next one
-    /// goes on behind this one is checked when it is read.)
+    /// Checks that an older segment has no valid record with a new zxid after the point where reading
+    /// stopped.
+    ///
+    /// Such a record would be lost unnoticed if the next segment starts a new epoch. Whether the next segment
+    /// continues without a gap is checked when that segment is read.
     fn older_tail<F: crate::disk::DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,
@@ -309,20 +354,24 @@ impl<L: super::Loader> Pass<'_, L> {
         let known = last.unwrap_or(Zxid::ZERO).max(self.base);
         let behind = look_behind(reader, end.offset.max(HEADER as u64), known)?;
         if let Some(hidden) = behind.first {
-            let why = end.flaw.map_or("zeros stand where a record should", |f| f.text());
-            let what = format!("{why}, but {} at offset {} is whole", hidden.zxid, hidden.offset);
+            let why = end.flaw.map_or("found zeros instead of a record", |f| f.text());
+            let what = format!("{why}, but the valid transaction {} follows at offset {}", hidden.zxid, hidden.offset);
             return Err(StorageError::damage(reader.path(), end.offset, known.next(), what));
         }
         Ok(())
     }
 
-    /// Is every trace of the marks still there, and nothing else?
+    /// Returns whether the marks still apply, which is the case unless the files show signs of a deliberate
+    /// change by another server or by an operator.
     fn nobody_else_wrote(&mut self, marks: &MarkSet, logs: &[LogFile], segments: &[Segment]) -> bool {
+        // Oxkeeper marks a segment before writing records to it, so a segment with records but no mark comes
+        // from another server.
         let foreign = segments.iter().any(|s| s.foreign || (s.last.is_some() && marks.of(s.name).is_none()));
         let live = marks.segments.iter().rev().find(|m| m.size > HEADER as u64);
         let Some(live) = live.filter(|m| !logs.iter().any(|l| l.first == m.name)) else { return !foreign };
-        // The live segment is gone. ZooKeeper's truncation removes it and cuts the padding of
-        // the one before; whoever empties the folder removes everything.
+        // The newest marked segment with records is gone. That is data loss, with two exceptions. A
+        // truncation by ZooKeeper removes the segment and leaves the previous one without padding. An
+        // operator who empties the directory leaves neither logs nor snapshots.
         let cut = segments.iter().rev().find(|s| s.name < live.name).is_some_and(|s| s.len == s.end);
         !(foreign || cut || logs.is_empty() && !self.has_snapshot)
     }

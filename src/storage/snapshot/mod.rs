@@ -1,14 +1,16 @@
-//! Snapshots, bit for bit as `FileSnap` and `SnapStream` write and read them.
+//! Snapshot files, in exactly the format that ZooKeeper's `FileSnap` and `SnapStream` read and write.
 //!
-//! A snapshot is a header, the encoded sessions, ACLs and nodes (which this module passes through
-//! as bytes; `txn::snapshot` knows them), a checksum with a seal, then two optional trailers
-//! with checksums and seals of their own: the digest and the last processed zxid.
+//! A snapshot consists of a header, the sessions, the ACL table and the nodes, followed by a *seal*: an
+//! Adler-32 checksum and the string "/". Two optional trailers follow, each with its own seal: the digest of
+//! the tree and the last processed zxid. The encoding of sessions, ACLs and nodes is defined in
+//! `txn::snapshot`.
 //!
 //! # Invariants
 //!
-//! * A name that ZooKeeper takes for a snapshot only ever belongs to a complete, synced file.
+//! * A file gets a snapshot's name only after it is complete and synced.
 //! * Checksums cover the uncompressed bytes.
-//! * A reader hands on nodes before it has seen the checksum: only after its `Ok` are they true.
+//! * The reader passes nodes to its visitor before it reaches the checksum, so the caller must not use them
+//!   until [`read_snapshot`] has returned `Ok`.
 
 pub mod pack;
 pub mod read;
@@ -25,29 +27,29 @@ use crate::disk::{Disk, DiskFile};
 use crate::types::Zxid;
 use std::path::Path;
 
-/// "ZKSN".
+/// The magic number at the start of an uncompressed snapshot.
 pub const MAGIC: [u8; 4] = *b"ZKSN";
-/// The only version there is.
+/// The only existing format version.
 pub const VERSION: i32 = 2;
-/// The seal behind a checksum: the string "/".
+/// The marker that follows each checksum: the string "/" in Jute encoding.
 pub const SEAL: [u8; 5] = [0, 0, 0, 1, b'/'];
-/// First bytes of a gzip stream.
+/// The first bytes of a gzip stream.
 pub const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
-/// First bytes of a snappy stream as snappy-java frames it.
+/// The first bytes of a stream in the framing format of snappy-java.
 pub const SNAPPY_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 
 /// The digest trailer (`DataTree.ZxidDigest`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ZxidDigest {
-    /// The zxid after which the digest was taken; 0 before the first transaction.
+    /// The last transaction that the digest includes, or 0 if there has been none.
     pub zxid: Zxid,
-    /// Algorithm.
+    /// Version of the digest algorithm.
     pub version: i32,
-    /// The tree's digest.
+    /// The digest of the tree.
     pub digest: i64,
 }
 
-/// The header: magic, version, database id -1.
+/// Returns the snapshot header: the magic number, the format version and the database id, which is always -1.
 pub fn header() -> [u8; 16] {
     let mut h = [0xff; 16];
     h[..4].copy_from_slice(&MAGIC);
@@ -55,8 +57,10 @@ pub fn header() -> [u8; 16] {
     h
 }
 
-/// ZooKeeper's quick test whether a file can be a snapshot: the seal at the end of a plain one,
-/// the magic at the start of a compressed one.
+/// Applies ZooKeeper's quick test for a complete snapshot, without verifying any checksum.
+///
+/// An uncompressed file must end with [`SEAL`]. A compressed file must start with the magic number of its
+/// compression format.
 pub fn looks_valid<D: Disk>(disk: &D, path: &Path, compression: Compression) -> Result<bool> {
     let io = |e: std::io::Error| StorageError::io("cannot read", path, &e);
     let file = disk.open_read(path).map_err(io)?;
@@ -81,7 +85,7 @@ fn starts_with<F: DiskFile>(file: &F, magic: &[u8]) -> std::io::Result<bool> {
     Ok(n == magic.len() && start == magic)
 }
 
-/// Up to `n` snapshots that pass the quick test, newest first. Files that cannot be read do not.
+/// Returns up to `n` snapshots that pass [`looks_valid`], newest first. Unreadable files are skipped.
 pub fn find_valid<D: Disk>(disk: &D, dir: &Path, n: usize) -> Result<Vec<SnapshotFile>> {
     let all = snapshots(disk, dir)?;
     Ok(all

@@ -1,9 +1,7 @@
-//! The three forms of a snapshot's bytes, on the way out.
+//! Compresses a snapshot while it is written.
 //!
-//! # Invariants
-//!
-//! * Plain is plain; gzip is one member; snappy is snappy-java's stream: a header of 16 bytes,
-//!   then blocks of at most 32 KiB, each behind its compressed length.
+//! Gzip output is a single gzip member. Snappy output uses the framing of snappy-java: a 16-byte header,
+//! followed by blocks that each hold at most 32 KiB of input and are prefixed with their compressed length.
 
 use super::SNAPPY_MAGIC;
 use crate::config::settings::Compression;
@@ -11,29 +9,29 @@ use crate::limits::SNAPPY_BLOCK_BYTES;
 use flate2::write::GzEncoder;
 use std::io::{self, Write};
 
-/// Turns bytes into the bytes of the file.
+/// Compresses snapshot data into an in-memory buffer, which the caller writes to the file.
 pub enum Packer {
-    /// As they are.
+    /// No compression.
     Plain(Vec<u8>),
-    /// Through deflate.
     Gzip(Box<GzEncoder<Vec<u8>>>),
-    /// In snappy blocks.
     Snappy(Box<Snappy>),
 }
 
-/// Blocks of snappy.
+/// An encoder for the stream format of snappy-java.
 pub struct Snappy {
     encoder: snap::raw::Encoder,
+    /// Input that has not been compressed yet.
     block: Vec<u8>,
+    /// Output that the caller has not taken yet.
     out: Vec<u8>,
 }
 
 impl Packer {
-    /// A packer of the form.
+    /// Creates a compressor for the given method.
     pub fn new(compression: Compression) -> Packer {
         match compression {
             Compression::None => Packer::Plain(Vec::new()),
-            // Java's default level; the header says so, too.
+            // Use the default compression level, as Java does. The level also shows in the gzip header.
             Compression::Gzip => {
                 Packer::Gzip(Box::new(GzEncoder::new(Vec::new(), flate2::Compression::default())))
             }
@@ -41,7 +39,7 @@ impl Packer {
         }
     }
 
-    /// Takes bytes.
+    /// Adds uncompressed bytes to the stream.
     pub fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
             Packer::Plain(out) => out.extend_from_slice(bytes),
@@ -51,7 +49,7 @@ impl Packer {
         Ok(())
     }
 
-    /// What is ready to be written; the caller clears it.
+    /// Returns the output that is ready to be written. The caller clears the buffer after writing it.
     pub fn ready(&mut self) -> &mut Vec<u8> {
         match self {
             Packer::Plain(out) => out,
@@ -60,7 +58,7 @@ impl Packer {
         }
     }
 
-    /// Closes the stream; the rest is then ready.
+    /// Ends the stream, and moves all remaining output to the buffer that [`Self::ready`] returns.
     pub fn finish(&mut self) -> io::Result<()> {
         match self {
             Packer::Plain(_) => Ok(()),
@@ -73,7 +71,7 @@ impl Packer {
 impl Snappy {
     fn new() -> Snappy {
         let mut out = SNAPPY_MAGIC.to_vec();
-        // Version and lowest version that reads it.
+        // The header continues with the format version and the oldest compatible version, both 1.
         out.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 1]);
         Snappy { encoder: snap::raw::Encoder::new(), block: Vec::with_capacity(SNAPPY_BLOCK_BYTES), out }
     }

@@ -1,12 +1,13 @@
-//! Reads one snapshot, a record at a time.
+//! Reads a snapshot one record at a time, and verifies it.
 //!
 //! # Invariants
 //!
-//! * Memory is bounded by the largest record that is really there, never by a length that the
-//!   file merely claims.
-//! * In a compressed file a few bytes can make a claim come true. So once a file has unpacked to far more than its
-//!   size, its structure and checksum are verified in constant memory before any more of it is kept.
-//! * Every seal that is present is verified; bytes behind the last one are damage.
+//! * The read buffer grows only as data actually arrives, so a corrupt length field cannot cause a huge
+//!   allocation.
+//! * A small compressed file can expand to a huge amount of data. Once a file has expanded to far more than
+//!   its own size, its structure and checksum are verified in constant memory before any more of it is
+//!   loaded.
+//! * Every checksum in the file is verified, and any bytes after the last seal are reported as damage.
 
 use super::unpack::Unpacker;
 use super::{MAGIC, SEAL, VERSION, ZxidDigest};
@@ -25,36 +26,37 @@ use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::PathBuf;
 
-/// A session's id and time-out.
+/// Size of a session record: the session id and the timeout.
 const SESSION_BYTES: usize = 8 + 4;
 
-/// The id of a node's ACL and its stat, which follow its data.
+/// Size of the fields that follow a node's data: the ACL id and the stat.
 const NODE_TAIL_BYTES: usize = 8 + 60;
 
-/// Is handed the records of a snapshot. An error text is blamed on the file.
+/// Receives the records of a snapshot as they are read. An error returned by a method is reported as damage
+/// to the file.
 pub trait SnapshotVisitor {
-    /// Sessions and ACL table.
+    /// Receives the sessions and the ACL table, before any node.
     fn head(&mut self, head: SnapshotHead) -> std::result::Result<(), String>;
-    /// One node; parents come before their children.
+    /// Receives one node. Parents come before their children.
     fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), String>;
 }
 
-/// What stands around the nodes.
+/// A summary of a snapshot that has been read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SnapshotInfo {
-    /// The zxid in the name: replay goes on behind it.
+    /// The zxid in the file name. Replay starts with the transaction after it.
     pub zxid: Zxid,
-    /// First trailer.
+    /// The digest trailer, if present.
     pub digest: Option<ZxidDigest>,
-    /// Second trailer.
+    /// The trailer with the last processed zxid, if present.
     pub last_zxid: Option<Zxid>,
-    /// Nodes that were read.
+    /// Number of nodes.
     pub nodes: u64,
-    /// Uncompressed bytes, seals included.
+    /// Uncompressed size in bytes, including the seals.
     pub bytes: u64,
 }
 
-/// Reads the snapshot and verifies it.
+/// Reads a snapshot, passes its records to `visitor`, and verifies its checksums.
 pub fn read_snapshot<D: Disk, V: SnapshotVisitor>(
     disk: &D,
     snapshot: &SnapshotFile,
@@ -71,11 +73,12 @@ pub fn read_snapshot<D: Disk, V: SnapshotVisitor>(
     while let Some(len) = w.node_len()? {
         let mut r = Reader::new(w.bytes(len));
         let node = decode_node(&mut r).map_err(|e| w.damage(e.to_string()))?;
-        let node = node.ok_or_else(|| w.damage("an end mark inside a node"))?;
+        let node = node.ok_or_else(|| w.damage("found the end marker where a node was expected"))?;
         visitor.node(&node).map_err(|e| told(&w, e))?;
         w.advance(len);
         nodes += 1;
     }
+    // Skip the end marker of the node list, which has the same encoding as `SEAL`. The checksum follows it.
     w.advance(SEAL.len());
     w.seal()?;
     let (digest, last_zxid) = trailers(&mut w)?;
@@ -94,7 +97,7 @@ fn open<'a, D: Disk>(
     Ok(Window {
         source: Unpacker::new(file, snapshot.compression).map_err(io)?,
         path: path.clone(),
-        // A file that is shorter than the buffer needs none of its size.
+        // Use a smaller read size for a small file, to avoid allocating the full buffer.
         step: usize::try_from(len).unwrap_or(usize::MAX).clamp(4096, STORAGE_READ_BUFFER),
         buf: Vec::new(),
         at: 0,
@@ -107,14 +110,14 @@ fn open<'a, D: Disk>(
     })
 }
 
-/// Follows the counts and lengths of a snapshot to its first checksum, and keeps nothing.
+/// Verifies the structure of a snapshot up to and including its first checksum, in constant memory.
 fn skim<D: Disk>(disk: &D, snapshot: &SnapshotFile) -> Result<()> {
     let mut w = open(disk, snapshot, None)?;
     header(&mut w)?;
     let sessions = w.count()?;
     w.skip(sessions.saturating_mul(SESSION_BYTES))?;
     for _ in 0..w.count()? {
-        w.skip(size_of::<i64>())?; // the id of the list
+        w.skip(size_of::<i64>())?; // ACL id
         for _ in 0..w.count()? {
             w.skip(size_of::<i32>())?; // permissions
             w.skip_buffer()?; // scheme
@@ -133,13 +136,14 @@ fn skim<D: Disk>(disk: &D, snapshot: &SnapshotFile) -> Result<()> {
 fn header<R: Read>(w: &mut Window<'_, R>) -> Result<()> {
     let head = *w.array::<16>()?;
     if !head.starts_with(&MAGIC) {
-        return Err(w.damage("the file is no snapshot: wrong magic"));
+        return Err(w.damage("the file is not a snapshot: wrong magic number"));
     }
     let [.., v0, v1, v2, v3, _, _, _, _, _, _, _, _] = head;
     let version = i32::from_be_bytes([v0, v1, v2, v3]);
     if version > VERSION {
-        let what = format!("the snapshot has format {version}, this server reads up to {VERSION}");
-        return Err(w.damage(what).cured_by("start the newer server that wrote it, or remove that file"));
+        let what = format!("the snapshot has format version {version}, but this server only supports versions up to \
+             {VERSION}");
+        return Err(w.damage(what).cured_by("run the newer server version that wrote the snapshot, or remove the file"));
     }
     w.advance(head.len());
     Ok(())
@@ -151,7 +155,8 @@ fn sessions<R: Read>(w: &mut Window<'_, R>) -> Result<Vec<(i64, i32)>> {
     for _ in 0..w.count()? {
         let bytes = *w.array::<SESSION_BYTES>()?;
         let (id, timeout) = decode_session(&mut Reader::new(&bytes)).map_err(|e| w.damage(e.to_string()))?;
-        // Both tables are written from maps. Repetition is what would let a small file fill the memory.
+        // Sessions and ACLs are written from maps, so a valid snapshot has no duplicate ids. Repeated entries
+        // also compress so well that a small file could exhaust memory.
         if !ids.insert(id) {
             return Err(w.damage(format!("session {id:#x} appears twice")));
         }
@@ -178,14 +183,16 @@ fn acls<R: Read>(w: &mut Window<'_, R>) -> Result<Acls> {
     Ok(all)
 }
 
-/// Which trailers there are follows from how many bytes are left: each may be missing.
+/// Reads the optional trailers. Nothing in the file says which ones are present, so that is inferred from the
+/// number of remaining bytes.
 fn trailers<R: Read>(w: &mut Window<'_, R>) -> Result<(Option<ZxidDigest>, Option<Zxid>)> {
     const DIGEST: usize = 20 + 8 + SEAL.len();
     const ZXID: usize = 8 + 8 + SEAL.len();
+    // Ask for one byte more than both trailers need, so that extra data at the end is noticed.
     w.ensure(DIGEST + ZXID + 1)?;
     let left = w.left();
     if ![0, DIGEST, ZXID, DIGEST + ZXID].contains(&left) {
-        return Err(w.damage(format!("{left} unexpected bytes behind the nodes")));
+        return Err(w.damage(format!("{left} unexpected bytes after the last node")));
     }
     let digest = if left >= DIGEST { Some(digest(w)?) } else { None };
     let zxid = if w.left() == ZXID {
@@ -209,22 +216,24 @@ fn digest<R: Read>(w: &mut Window<'_, R>) -> Result<ZxidDigest> {
     Ok(ZxidDigest { zxid: Zxid(zxid), version, digest })
 }
 
-/// A moving window over the uncompressed bytes.
+/// A sliding buffer over the uncompressed bytes of a snapshot, with a running checksum of the bytes consumed.
 struct Window<'a, R> {
     source: R,
     path: PathBuf,
-    /// Bytes of one read.
+    /// Number of bytes to request from `source` per read.
     step: usize,
     buf: Vec<u8>,
-    /// First byte of `buf` that is not consumed.
+    /// Index of the first unconsumed byte in `buf`.
     at: usize,
-    /// First byte of `buf` that the checksum does not cover yet.
+    /// Index of the first byte in `buf` that `sum` does not cover yet.
     summed: usize,
     sum: Adler32,
-    /// Bytes that have left `buf`.
+    /// Number of bytes that have been consumed and dropped from `buf`.
     before: u64,
+    /// Whether `source` has reached its end.
     ended: bool,
-    /// Verifies the whole file. It is called once, when more than `verify_at` bytes have been unpacked.
+    /// Verifies the whole file in constant memory. It is called at most once, when more than `verify_at`
+    /// bytes have been decompressed.
     verify: Option<&'a dyn Fn() -> Result<()>>,
     verify_at: u64,
 }
@@ -246,16 +255,19 @@ impl<R: Read> Window<'_, R> {
         self.at = (self.at + n).min(self.buf.len());
     }
 
-    /// Brings the checksum up to what is consumed.
+    /// Extends the running checksum over all consumed bytes.
     fn update_sum(&mut self) {
         self.sum.write(self.buf.get(self.summed..self.at).unwrap_or(&[]));
         self.summed = self.at;
     }
 
-    /// Tries to have `n` unconsumed bytes; fewer only at the end. Grows step by step, so that
-    /// only bytes that exist cost memory.
+    /// Reads until at least `n` unconsumed bytes are buffered. Returns `false` if the file ends first.
+    ///
+    /// The buffer grows by one read at a time, so a corrupt length cannot allocate much more memory than the
+    /// file really contains.
     fn ensure(&mut self, n: usize) -> Result<bool> {
         while self.left() < n && !self.ended {
+            // The consumed bytes are about to be dropped, so add them to the checksum first.
             self.update_sum();
             self.before += self.at as u64;
             self.buf.drain(..self.at);
@@ -280,39 +292,42 @@ impl<R: Read> Window<'_, R> {
         Ok(self.left() >= n)
     }
 
-    /// A stream that does not unpack is damage; anything else is the medium's fault.
+    /// Converts a read error. Invalid or truncated compressed data is reported as damage, and any other error
+    /// as an I/O failure.
     fn read_error(&self, e: &std::io::Error) -> StorageError {
         use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
         match e.kind() {
             InvalidData | InvalidInput | UnexpectedEof => {
-                self.damage(format!("the file does not unpack: {e}"))
+                self.damage(format!("the file cannot be decompressed: {e}"))
             }
             _ => StorageError::io("cannot read", &self.path, e),
         }
     }
 
+    /// Like `ensure`, but reports damage if `n` is implausibly large or the file ends first.
     fn need(&mut self, n: usize) -> Result<()> {
         if n > SNAPSHOT_RECORD_BYTES {
-            return Err(self.damage(format!("a record of {n} bytes cannot be")));
+            return Err(self.damage(format!("a record claims an implausible size of {n} bytes")));
         }
-        if self.ensure(n)? { Ok(()) } else { Err(self.damage("the file ends inside a record")) }
+        if self.ensure(n)? { Ok(()) } else { Err(self.damage("the file ends in the middle of a record")) }
     }
 
     fn array<const N: usize>(&mut self) -> Result<&[u8; N]> {
         self.need(N)?;
         match self.buf.get(self.at..).and_then(|b| b.first_chunk::<N>()) {
             Some(a) => Ok(a),
-            None => Err(StorageError::bug("the window is shorter than it said")),
+            None => Err(StorageError::bug("the snapshot read buffer holds fewer bytes than were requested")),
         }
     }
 
-    /// The length field `at` bytes from here; null counts as empty, as in Java's loops.
+    /// Returns the length field that starts `at` bytes after the current position, without consuming it. A
+    /// null length (-1) counts as 0, as it does in ZooKeeper's loops.
     fn length_at(&mut self, at: usize) -> Result<usize> {
         self.need(at + 4)?;
         let field = self.buf.get(self.at + at..).and_then(|b| b.first_chunk::<4>());
         let n = i32::from_be_bytes(*field.unwrap_or(&[0; 4]));
         if n < -1 {
-            return Err(self.damage(format!("an impossible length of {n}")));
+            return Err(self.damage(format!("invalid length {n}")));
         }
         Ok(usize::try_from(n).unwrap_or(0))
     }
@@ -323,14 +338,15 @@ impl<R: Read> Window<'_, R> {
         Ok(n)
     }
 
-    /// Bytes of the ACL table's entry that begins here; all of them are in the window.
+    /// Buffers the whole ACL table entry at the current position, and returns its size.
     fn acl_len(&mut self) -> Result<usize> {
         let entries = self.length_at(8)?;
         if entries > SNAPSHOT_ACL_ENTRIES {
             return Err(
-                self.damage(format!("an ACL has {entries} entries, more than {SNAPSHOT_ACL_ENTRIES}"))
+                self.damage(format!("an ACL has {entries} entries, which exceeds the limit of {SNAPSHOT_ACL_ENTRIES}"))
             );
         }
+        // The ACL id and the count take 12 bytes. Each element then has its permissions, a scheme and an id.
         let mut len = 12;
         for _ in 0..entries {
             len += 4;
@@ -341,7 +357,7 @@ impl<R: Read> Window<'_, R> {
         Ok(len)
     }
 
-    /// Consumes `n` bytes without holding them all at once.
+    /// Consumes `n` bytes without buffering them all at once.
     fn skip(&mut self, mut n: usize) -> Result<()> {
         while n > 0 {
             self.need(1)?;
@@ -352,7 +368,7 @@ impl<R: Read> Window<'_, R> {
         Ok(())
     }
 
-    /// Consumes a length and that many bytes.
+    /// Consumes a length-prefixed string or buffer.
     fn skip_buffer(&mut self) -> Result<()> {
         let len = self.count()?;
         self.skip(len)
@@ -362,7 +378,8 @@ impl<R: Read> Window<'_, R> {
         Ok(self.length_at(0)? == 1 && *self.array()? == SEAL)
     }
 
-    /// Bytes of the node that begins here, all of them in the window; `None` at the end mark.
+    /// Buffers the whole node at the current position, and returns its size. Returns `None` at the end
+    /// marker.
     fn node_len(&mut self) -> Result<Option<usize>> {
         if self.is_at_end_mark()? {
             return Ok(None);
@@ -374,7 +391,7 @@ impl<R: Read> Window<'_, R> {
         Ok(Some(len))
     }
 
-    /// Compares the checksum of everything so far with the one that stands here.
+    /// Consumes a seal, and checks its checksum against all bytes consumed before it.
     fn seal(&mut self) -> Result<()> {
         self.update_sum();
         let sum = u64::from(self.sum.finish());
@@ -384,7 +401,7 @@ impl<R: Read> Window<'_, R> {
         }
         self.advance(8);
         if *self.array::<5>()? != SEAL {
-            return Err(self.damage("a checksum of the snapshot is not sealed"));
+            return Err(self.damage("the end marker after a checksum of the snapshot is missing"));
         }
         self.advance(SEAL.len());
         Ok(())

@@ -1,8 +1,9 @@
-//! The three forms of a snapshot's bytes, on the way in.
+//! Decompresses a snapshot while it is read.
 //!
 //! # Invariants
 //!
-//! * A block of snappy is bounded before it is allocated, compressed and uncompressed.
+//! * The compressed and the uncompressed size of a snappy block are checked against a limit before memory is
+//!   allocated for them.
 
 use super::SNAPPY_MAGIC;
 use crate::config::settings::Compression;
@@ -11,18 +12,18 @@ use crate::limits::{SNAPPY_MAX_BLOCK_BYTES, STORAGE_READ_BUFFER};
 use flate2::read::MultiGzDecoder;
 use std::io::{self, Read};
 
-/// The uncompressed bytes of a snapshot.
+/// A reader that yields the uncompressed bytes of a snapshot file.
 pub enum Unpacker<F: DiskFile> {
-    /// As they are.
+    /// No compression.
     Plain(Source<F>),
-    /// Through inflate; several members in a row are one stream, as in Java.
+    /// Gzip. Concatenated gzip members are read as one stream, as in Java.
     Gzip(Box<MultiGzDecoder<Source<F>>>),
-    /// From snappy blocks.
+    /// Snappy, in the framing format of snappy-java.
     Snappy(SnappyBlocks<F>),
 }
 
 impl<F: DiskFile> Unpacker<F> {
-    /// Reads `file` from its start.
+    /// Creates a reader that starts at the beginning of `file`.
     pub fn new(file: F, compression: Compression) -> io::Result<Unpacker<F>> {
         let source = Source { file, at: 0 };
         Ok(match compression {
@@ -43,7 +44,7 @@ impl<F: DiskFile> Read for Unpacker<F> {
     }
 }
 
-/// A cursor over a file with positions.
+/// Adapts the positional reads of a [`DiskFile`] to [`Read`].
 pub struct Source<F: DiskFile> {
     file: F,
     at: u64,
@@ -57,8 +58,10 @@ impl<F: DiskFile> Read for Source<F> {
     }
 }
 
-/// snappy-java's stream: header, then blocks behind their compressed lengths. A second stream
-/// may follow the first: its header stands where a length would.
+/// A decoder for the stream format of snappy-java: a header, followed by blocks that are each prefixed with
+/// their compressed length.
+///
+/// Streams may be concatenated, in which case another header appears in place of a block length.
 pub struct SnappyBlocks<F: DiskFile> {
     source: io::BufReader<Source<F>>,
     packed: Vec<u8>,
@@ -76,22 +79,23 @@ impl<F: DiskFile> SnappyBlocks<F> {
         let mut head = [0; 16];
         source.read_exact(&mut head)?;
         if !head.starts_with(&SNAPPY_MAGIC) {
-            return Err(bad("wrong magic"));
+            return Err(bad("wrong magic number"));
         }
         Ok(SnappyBlocks { source, packed: Vec::new(), block: Vec::new(), at: 0 })
     }
 
-    /// Unpacks the next block; false at the end of the stream.
+    /// Decompresses the next block. Returns `false` at the end of the stream.
     fn next_block(&mut self) -> io::Result<bool> {
         let mut length = [0; 4];
         let mut have = 0;
         while have < length.len() {
             match self.source.read(length.get_mut(have..).unwrap_or(&mut []))? {
                 0 if have == 0 => return Ok(false),
-                0 => return Err(bad("it ends inside a length")),
+                0 => return Err(bad("the data ends in the middle of a block length")),
                 n => have += n,
             }
         }
+        // These four bytes start the header of a concatenated stream. Skip the rest of that header.
         if SNAPPY_MAGIC.starts_with(&length) {
             let mut rest = [0; 12];
             self.source.read_exact(&mut rest)?;
@@ -106,12 +110,13 @@ impl<F: DiskFile> SnappyBlocks<F> {
         self.packed.clear();
         let got = (&mut self.source).take(length as u64).read_to_end(&mut self.packed)?;
         if got != length {
-            return Err(bad("it ends inside a block"));
+            return Err(bad("the data ends in the middle of a block"));
         }
         let size = snap::raw::decompress_len(&self.packed).map_err(io::Error::other)?;
-        // No input of n bytes unpacks to more than 64 n: a copy of 64 bytes takes two.
+        // Snappy needs at least two bytes of input for every 64 bytes of output, so a valid block never
+        // expands by more than a factor of 64.
         if size > SNAPPY_MAX_BLOCK_BYTES || size > 64 * length {
-            return Err(bad("a block unpacks to more than it can"));
+            return Err(bad("a block claims an implausible uncompressed size"));
         }
         self.block.resize(size, 0);
         snap::raw::Decoder::new().decompress(&self.packed, &mut self.block).map_err(io::Error::other)?;

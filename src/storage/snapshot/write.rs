@@ -1,10 +1,12 @@
-//! Writes one snapshot, beside traffic, at the pace of its caller.
+//! Writes a snapshot incrementally, so that the caller can limit the rate while the server keeps serving
+//! requests.
 //!
 //! # Invariants
 //!
-//! * The file has a name of ours until contents and length are durable; only then the name of
-//!   a snapshot, and only after the sync of the folder a [`Durable`] says so.
-//! * A writer that is dropped before its end leaves nothing behind.
+//! * The file has a temporary name until its contents are synced, so a crash never leaves a partial file
+//!   under a snapshot's name.
+//! * A [`Durable`] is returned only after the rename has been synced as well.
+//! * Dropping an unfinished writer removes the temporary file.
 
 use super::pack::Packer;
 use super::{SEAL, ZxidDigest, header};
@@ -17,7 +19,7 @@ use crate::types::Zxid;
 use simd_adler32::Adler32;
 use std::path::{Path, PathBuf};
 
-/// A snapshot under construction.
+/// A snapshot that is being written.
 pub struct SnapshotWriter<D: Disk> {
     disk: D,
     dir: PathBuf,
@@ -26,15 +28,18 @@ pub struct SnapshotWriter<D: Disk> {
     tmp: PathBuf,
     file: D::File,
     packer: Packer,
+    /// Running checksum of the uncompressed bytes.
     sum: Adler32,
+    /// Number of bytes written to the file.
     at: u64,
     synced_to: u64,
+    /// Whether the file has been renamed to its final name.
     complete: bool,
 }
 
 impl<D: Disk> SnapshotWriter<D> {
-    /// Begins the snapshot `snapshot.<zxid>` in `dir` (a `version-2` folder). `head` is the
-    /// encoded sessions and ACL table.
+    /// Starts writing `snapshot.<zxid>` in `dir`, which is a `version-2` directory. `head` holds the encoded
+    /// sessions and ACL table.
     pub fn begin(
         disk: &D,
         dir: &Path,
@@ -47,8 +52,10 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(writer)
     }
 
-    /// As [`SnapshotWriter::begin`], with nothing written yet but the header. `tag` keeps files under
-    /// construction apart that will have the same name: those that several links bring.
+    /// Like [`SnapshotWriter::begin`], but writes only the file header.
+    ///
+    /// `tag` becomes part of the temporary file name. It keeps concurrent writers of the same snapshot apart,
+    /// for example when snapshots arrive over several connections.
     pub fn beside(
         disk: &D,
         dir: &Path,
@@ -57,7 +64,7 @@ impl<D: Disk> SnapshotWriter<D> {
         compression: Compression,
     ) -> Result<SnapshotWriter<D>> {
         let tmp = dir.join(format!("{UNDER_CONSTRUCTION}{tag}{}", snapshot_name(zxid, compression)));
-        let io = |e: std::io::Error| StorageError::io("cannot make a snapshot", &tmp, &e);
+        let io = |e: std::io::Error| StorageError::io("cannot create the snapshot file", &tmp, &e);
         if disk.exists(&tmp).map_err(io)? {
             disk.remove(&tmp).map_err(io)?;
         }
@@ -79,22 +86,23 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(writer)
     }
 
-    /// The zxid in its name.
+    /// Returns the zxid in the snapshot's file name.
     pub fn zxid(&self) -> Zxid {
         self.zxid
     }
 
-    /// Bytes of the file that are written so far (what is still collected not counted).
+    /// Returns the number of bytes written to the file so far, excluding buffered data.
     pub fn written(&self) -> u64 {
         self.at
     }
 
-    /// Takes encoded nodes; the last chunk ends with the end mark.
+    /// Appends encoded records. The last chunk must end with the end marker of the node list.
     pub fn chunk(&mut self, bytes: &[u8]) -> Result<()> {
         self.sum.write(bytes);
-        // The table of ACLs comes as one chunk, and can have hundreds of megabytes.
+        // Split the input to keep the buffer small. The ACL table arrives as a single chunk and can be
+        // hundreds of megabytes.
         for piece in bytes.chunks(SNAPSHOT_WRITE_BUFFER) {
-            self.packer.put(piece).map_err(|e| StorageError::io("cannot pack", &self.tmp, &e))?;
+            self.packer.put(piece).map_err(|e| StorageError::io("cannot compress", &self.tmp, &e))?;
             if self.packer.ready().len() >= SNAPSHOT_WRITE_BUFFER {
                 self.flush()?;
             }
@@ -102,8 +110,10 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(())
     }
 
-    /// Writes what is ready. Syncs now and then: a long queue of unsynced pages would stand
-    /// before the next sync of the log.
+    /// Writes the buffered output to the file, and syncs it at regular intervals.
+    ///
+    /// Without those syncs, dirty pages of the snapshot would accumulate and delay the next sync of the
+    /// transaction log.
     fn flush(&mut self) -> Result<()> {
         let io = |doing: &str, path: &Path, e: &std::io::Error| StorageError::io(doing, path, e);
         let ready = self.packer.ready();
@@ -120,14 +130,17 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(())
     }
 
+    /// Appends the checksum of everything written so far, followed by [`SEAL`].
     fn seal(&mut self) -> Result<()> {
         let sum = u64::from(self.sum.finish());
         self.chunk(&sum.to_be_bytes())?;
         self.chunk(&SEAL)
     }
 
-    /// Seals the snapshot, makes it durable and gives it its name. `digest` is absent with
-    /// `digest.enabled=false`, `last_zxid` with `serializeLastProcessedZxid.enabled=false`.
+    /// Writes the checksum and the trailers, syncs the file, and renames it to its final name.
+    ///
+    /// `digest` is `None` if `digest.enabled=false`, and `last_zxid` is `None` if
+    /// `serializeLastProcessedZxid.enabled=false`.
     pub fn finish(
         mut self,
         digest: Option<ZxidDigest>,
@@ -146,12 +159,17 @@ impl<D: Disk> SnapshotWriter<D> {
             self.chunk(&z.0.to_be_bytes())?;
             self.seal()?;
         }
-        self.packer.finish().map_err(|e| StorageError::io("cannot pack", &self.tmp, &e))?;
+        self.packer.finish().map_err(|e| StorageError::io("cannot compress", &self.tmp, &e))?;
         self.flush()?;
+        // Sync the contents before the rename. Otherwise the new name could reach the disk first, and a crash
+        // would leave an incomplete snapshot. A crash before the rename leaves only the temporary file, which
+        // recovery removes.
         let _contents = self.file.sync().map_err(|e| StorageError::io("cannot sync", &self.tmp, &e))?;
         let path = self.dir.join(snapshot_name(self.zxid, self.compression));
-        self.disk.rename(&self.tmp, &path).map_err(|e| StorageError::io("cannot name", &path, &e))?;
+        self.disk.rename(&self.tmp, &path).map_err(|e| StorageError::io("cannot rename the finished snapshot to", &path, &e))?;
         self.complete = true;
+        // Until the directory is synced, a crash can still undo the rename. The caller must not rely on the
+        // snapshot before then.
         let synced =
             self.disk.sync_dir(&self.dir).map_err(|e| StorageError::io("cannot sync", &self.dir, &e))?;
         Ok(Durable::new(SnapshotFile { zxid: self.zxid, compression: self.compression, path }, &synced))
@@ -161,7 +179,7 @@ impl<D: Disk> SnapshotWriter<D> {
 impl<D: Disk> Drop for SnapshotWriter<D> {
     fn drop(&mut self) {
         if !self.complete {
-            // Best effort: the next start removes it as well.
+            // A failure can be ignored, because the next recovery removes temporary files.
             let _ = self.disk.remove(&self.tmp);
         }
     }

@@ -1,4 +1,5 @@
-//! What a server meets after years, on a disk that runs full, or beside somebody else.
+//! Tests of rare situations: counter overflow, a full disk, interrupted operations, and directories shared
+//! with another process or with ZooKeeper.
 
 use super::*;
 use crate::disk::media::Op;
@@ -29,7 +30,7 @@ fn without_force_sync_records_that_a_power_cut_took_were_never_promised() {
     append(&mut r.storage, 1..=3);
     r.storage.roll();
     append(&mut r.storage, 4..=5);
-    // Names and marks reached the medium before the records.
+    // The directory entries and the marks reached the disk, but the records did not.
     let cut = MemDisk::with(disk.state());
     for log in ["log.1", "log.4"] {
         cut.damage(&at(log), |f| f[16..].fill(0));
@@ -43,7 +44,7 @@ fn what_a_full_disk_took_of_a_write_is_not_read_behind_what_came_instead() {
         let disk = MemDisk::new();
         let (_, mut r) = open(&disk).unwrap();
         append(&mut r.storage, 1..=2);
-        // Half of it arrives: two whole records.
+        // The failing write stores half of its bytes, which are two complete records.
         disk.fail_at(disk.ops() + 1, Fault::NoSpace, false);
         assert!(r.storage.append(&batch(3..=6)).unwrap_err().is_full());
         if rolls {
@@ -52,7 +53,7 @@ fn what_a_full_disk_took_of_a_write_is_not_read_behind_what_came_instead() {
             r.storage.give_up().unwrap();
             assert_eq!(open(&disk.crash(&mut |_| 0)).unwrap().0.zxids, [1, 2]);
         }
-        // Nobody waits for them any more, and the next leader does not know them.
+        // The failed batch is abandoned, and the next leader's history continues without it.
         let next = Zxid::new(1, 1).0;
         append(&mut r.storage, [next]);
         assert_eq!(open(&disk.crash_losing_all()).unwrap().0.zxids, [1, 2, next], "rolls: {rolls}");
@@ -65,7 +66,7 @@ fn an_installation_that_did_not_happen_is_asked_for_by_no_mark_any_more() {
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=2);
     r.storage.settle().unwrap();
-    // The process ended between the marks and the name of the snapshot.
+    // Simulate a crash after the installation was recorded in the marks, but before the snapshot was renamed.
     let mut marks = Marks::new(disk.clone(), dirs(), Marks::load(&disk, &dirs()).unwrap());
     marks.change(|m| m.installing = Some(Zxid(5)));
     marks.settle().unwrap();
@@ -95,7 +96,8 @@ fn two_purges_at_once_do_not_disturb_each_other() {
     assert_eq!(open(&disk).unwrap().0.zxids.len(), 10);
 }
 
-/// A learner of ZooKeeper's that is sent a snapshot goes on behind it in the log that it had.
+/// A ZooKeeper learner that receives a snapshot keeps appending to its old segment, which leaves a gap in the
+/// log.
 #[test]
 fn whoever_ends_where_a_snapshot_bridges_the_log_is_not_cut() {
     let disk = MemDisk::new();
@@ -115,7 +117,7 @@ fn whoever_ends_where_a_snapshot_bridges_the_log_is_not_cut() {
     assert_eq!(list.zxids, (1..=9).collect::<Vec<_>>());
     let floor = |zxid: i64| r.storage.position(Zxid(zxid)).unwrap().floor;
     assert_eq!((floor(2), floor(8)), (Some(Zxid(2)), Some(Zxid(8))));
-    assert_eq!((floor(3), floor(5)), (None, None), "what is missing here it may have");
+    assert_eq!((floor(3), floor(5)), (None, None), "the learner may have transactions that this log lacks");
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Damaged snapshots that older ones must not stand in for.
+//! Tests that recovery does not fall back from a damaged snapshot to an older one when that would lose
+//! transactions.
 
 use super::super::error::Trouble;
 use super::super::install::Tail;
@@ -6,10 +7,12 @@ use super::{append, at, head, nodes, open, snapshot};
 use crate::disk::mem::MemDisk;
 use crate::types::Zxid;
 
-/// The first transaction of the next epoch: it follows whatever an epoch ended with.
+/// The first transaction of the next epoch. It may follow any earlier zxid, so it does not reveal a gap
+/// before it.
 const NEXT: i64 = (1 << 32) + 1;
 
-/// A disk up to 5, a leader's snapshot of 9 in place of its log, and the next epoch's first transaction.
+/// Returns a disk on which a leader's snapshot at zxid 9 has replaced a history that ended at zxid 5,
+/// followed by two transactions of the next epoch.
 fn installed() -> MemDisk {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
@@ -36,8 +39,8 @@ fn no_older_snapshot_stands_in_for_a_damaged_one_that_a_leader_sent() {
     assert_eq!(disk.state().read(&at("snapshot.9")), before.read(&at("snapshot.9")));
 }
 
-/// A snapshot of what was applied before the own disk had it, and the log lost its end: nothing was
-/// promised by it, but what came later builds on it.
+/// The snapshot includes transactions that were applied before they reached the local log, and a crash then
+/// lost them from the log. This member never acknowledged them, but later transactions depend on them.
 #[test]
 fn no_older_snapshot_stands_in_where_the_log_lacks_what_led_to_a_damaged_one() {
     let disk = MemDisk::new();

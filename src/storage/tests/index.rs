@@ -1,4 +1,4 @@
-//! Look-ups in long segments, and in logs of which something is missing.
+//! Tests of zxid lookups in long segments, and in logs that have been truncated or lack a segment.
 
 use super::*;
 use crate::storage::LogReader;
@@ -16,7 +16,8 @@ fn flip_a_bit_at_the_start(disk: &MemDisk) {
     assert!(disk.damage(&at("log.1"), |f| f[100] ^= 1));
 }
 
-/// Where the learner that ends with 80 stands, and what it is sent first.
+/// Returns `floor` and `next` for a learner whose last zxid is 80, and the first transaction that it would be
+/// sent.
 fn place_of_80(storage: &Storage<MemDisk>) -> (Option<Zxid>, Option<Zxid>, Option<Zxid>) {
     let found = storage.position(Zxid(80)).unwrap();
     let sent = storage.read_after(Zxid(80)).unwrap().next_entry();
@@ -29,19 +30,20 @@ fn a_place_is_found_without_reading_the_log_up_to_it() {
     let (_, mut r) = open(&disk).unwrap();
     append_long(&mut r.storage, 1, 100);
     let found = (Some(Zxid(80)), Some(Zxid(81)), Some(Zxid(81)));
-    // Whoever reads the segment from its first record finds nothing behind this.
+    // Corrupt the first record, so that a lookup can succeed only through the index. Flipping the bit again
+    // repairs it.
     flip_a_bit_at_the_start(&disk);
-    assert_eq!(place_of_80(&r.storage), found, "the writer knows where it wrote");
+    assert_eq!(place_of_80(&r.storage), found, "the writer indexed the segment");
     flip_a_bit_at_the_start(&disk);
     drop(r);
     let (_, r) = open(&disk).unwrap();
     flip_a_bit_at_the_start(&disk);
-    assert_eq!(place_of_80(&r.storage), found, "a start has read it");
+    assert_eq!(place_of_80(&r.storage), found, "recovery indexed the segment");
     flip_a_bit_at_the_start(&disk);
     let log = LogReader::new(disk.clone(), dirs());
     let first = log.position(&[], Zxid(80), Zxid(100)).unwrap();
     flip_a_bit_at_the_start(&disk);
-    assert_eq!(log.position(&[], Zxid(80), Zxid(100)).unwrap(), first, "whoever has read it once");
+    assert_eq!(log.position(&[], Zxid(80), Zxid(100)).unwrap(), first, "the first lookup indexed the segment");
     assert_eq!(first.floor, Some(Zxid(80)));
 }
 

@@ -1,4 +1,4 @@
-//! Records that ZooKeeper's followers log again.
+//! Tests of logs written by ZooKeeper followers, which can contain duplicate records and gaps.
 
 use super::super::log::format::{frame, header};
 use super::super::log::read::tests::entry;
@@ -9,7 +9,7 @@ use crate::disk::mem::MemDisk;
 use crate::disk::{Disk, DiskFile};
 use crate::types::Zxid;
 
-/// A directory of ZooKeeper's whose logs hold these records, in this order.
+/// Creates a data directory as ZooKeeper would leave it, with one log segment for each list of zxids.
 fn logged(files: &[&[i64]]) -> MemDisk {
     let entries: Vec<Vec<Vec<u8>>> =
         files.iter().map(|zxids| zxids.iter().map(|z| entry(*z, 4)).collect()).collect();
@@ -18,7 +18,7 @@ fn logged(files: &[&[i64]]) -> MemDisk {
 
 fn written(files: &[&[i64]], entries: &[Vec<Vec<u8>>]) -> MemDisk {
     let disk = MemDisk::new();
-    drop(open(&disk).unwrap()); // the first start, which leaves a snapshot of nothing
+    drop(open(&disk).unwrap()); // The first start writes the empty snapshot.
     for (zxids, entries) in files.iter().zip(entries) {
         let mut bytes = header().to_vec();
         for entry in entries {
@@ -45,7 +45,7 @@ fn what_was_logged_again_counts_once() {
         let disk = logged(files);
         let (list, recovered) = open(&disk).unwrap_or_else(|e| panic!("{files:?}: {e}"));
         assert_eq!(list.zxids, (1..=last).collect::<Vec<_>>(), "{files:?}");
-        assert!(!recovered.notices.is_empty(), "{files:?}: it is said");
+        assert!(!recovered.notices.is_empty(), "{files:?}: the duplicate is reported");
         let mut behind = recovered.storage.read_after(Zxid(1)).unwrap();
         let mut read = vec![1];
         while let Some((zxid, _)) = behind.next_entry().unwrap() {
@@ -64,11 +64,11 @@ fn other_bytes_under_a_known_zxid_are_damage() {
     let files: &[&[i64]] = &[&[1, 2, 3, 2]];
     let disk = written(files, &[vec![entry(1, 4), entry(2, 4), entry(3, 4), entry(2, 9)]]);
     assert!(open(&disk).is_err());
-    assert!(open(&logged(&[&[1, 2, 3, 5]])).is_err(), "a gap stays damage");
-    assert!(open(&logged(&[&[1, 2, 3, 1, 5]])).is_err(), "also behind a repetition");
+    assert!(open(&logged(&[&[1, 2, 3, 5]])).is_err(), "a gap is still damage");
+    assert!(open(&logged(&[&[1, 2, 3, 1, 5]])).is_err(), "a gap after a duplicate is damage too");
 }
 
-/// Puts a snapshot of this zxid among the files.
+/// Adds a snapshot at zxid `upto` to the directory.
 fn snapshot_of(disk: &MemDisk, upto: i64) {
     let other = MemDisk::new();
     let (_, mut r) = open(&other).unwrap();
@@ -78,11 +78,12 @@ fn snapshot_of(disk: &MemDisk, upto: i64) {
     let _named = disk.replace(&path, &other.read_small(&path, 1 << 20).unwrap()).unwrap();
 }
 
-/// A learner of ZooKeeper's that is sent a snapshot goes on in the log file that it had.
+/// A ZooKeeper learner that receives a snapshot keeps appending to its old segment, which leaves a gap in the
+/// log.
 #[test]
 fn what_a_snapshot_covers_need_not_be_in_the_log() {
     let disk = logged(&[&[1, 2, 7, 8]]);
-    assert!(open(&disk).is_err(), "nothing holds 3 to 6");
+    assert!(open(&disk).is_err(), "neither the log nor a snapshot contains 3 to 6");
     snapshot_of(&disk, 6);
     let (list, mut recovered) = open(&disk).unwrap();
     assert_eq!((list.base, &list.zxids[..]), (Some(Zxid(6)), &[1, 2, 3, 4, 5, 6, 7, 8][..]));
@@ -95,10 +96,10 @@ fn what_a_snapshot_covers_need_not_be_in_the_log() {
     for known in [&[][..], &[0], &[0, 1], &[5]] {
         assert!(matches!(report(known).finding, Finding::Damaged(_)), "{known:?}");
     }
-    // A learner that is behind the gap is not sent what leaves it out.
+    // Reading across the gap fails, so a lagging learner is never sent an incomplete history.
     let mut behind = recovered.storage.read_after(Zxid(2)).unwrap();
     assert!(behind.next_entry().is_err());
-    // And the history goes on behind it.
+    // New transactions can be appended and recovered as usual.
     super::append(&mut recovered.storage, 9..=10);
     drop(recovered);
     assert_eq!(open(&disk).unwrap().0.zxids, (1..=10).collect::<Vec<_>>());
@@ -109,6 +110,6 @@ fn a_snapshot_in_the_midst_of_a_gap_does_not_bridge_it() {
     for at in [1, 3, 5] {
         let disk = logged(&[&[1, 2, 7, 8]]);
         snapshot_of(&disk, at);
-        assert!(open(&disk).is_err(), "a snapshot of {at}: what lies between it and 7 is nowhere");
+        assert!(open(&disk).is_err(), "the transactions between the snapshot at {at} and zxid 7 are missing");
     }
 }
