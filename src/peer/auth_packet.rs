@@ -1,38 +1,41 @@
-//! `QuorumAuthPacket`: what servers say to each other before anything else, where they log in.
+//! ZooKeeper's `QuorumAuthPacket`, which carries the SASL exchange at the start of a connection between two
+//! servers.
 //!
 //! ```text
 //! magic (8 bytes)   status (4)   token: length (4), -1 for none, and its bytes
 //! ```
 //!
-//! The packet has no length in front: [`AuthPacket::decode`] says how much it wants.
+//! The packet has no length prefix, so [`AuthPacket::decode`] reports how many bytes it needs.
 //!
 //! # Invariants
 //!
-//! * A token is bounded by [`QUORUM_AUTH_TOKEN`] before a byte of it is awaited.
-//! * What does not start with the magic number is not an attempt to log in, and not a byte of it is used.
+//! * A token's length is checked against [`QUORUM_AUTH_TOKEN`] before the decoder waits for the token.
+//! * Input that does not start with the magic number is not an attempt to authenticate, and none of it is
+//!   consumed.
 
 use crate::jute::{JuteError, Reader, Writer};
 use crate::limits::QUORUM_AUTH_TOKEN;
 
-/// The first 8 bytes: what Java's `-0xa0dbcafecafe1234L` comes to. No other first packet of a server starts so.
+/// The first 8 bytes of the packet: the value of `-0xa0dbcafecafe1234L` in Java. No other first packet of a
+/// server starts with them.
 pub const MAGIC: i64 = 0x5f24_3501_3501_edcc;
 
-/// Bytes in front of the token.
+/// The size of the header before the token, in bytes.
 const HEAD: usize = 16;
 
-/// Where an exchange stands.
+/// The state of a SASL exchange.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Status {
-    /// It goes on.
+    /// The exchange continues.
     InProgress,
-    /// The learner is logged in.
+    /// The connecting server has been authenticated.
     Success,
-    /// It is refused.
+    /// Authentication has failed.
     Error,
 }
 
 impl Status {
-    /// Its number on the wire.
+    /// The number that represents this status on the wire.
     pub const fn number(self) -> i32 {
         match self {
             Status::InProgress => 0,
@@ -41,7 +44,7 @@ impl Status {
         }
     }
 
-    /// The status of a number; unknown ones are errors, as in Java.
+    /// Decodes a status. An unknown number is treated as `Error`, as in ZooKeeper.
     pub const fn from_number(number: i32) -> Status {
         match number {
             0 => Status::InProgress,
@@ -51,40 +54,41 @@ impl Status {
     }
 }
 
-/// One packet.
+/// One message of the SASL exchange.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthPacket {
-    /// Where the exchange stands.
+    /// The state of the exchange.
     pub status: Status,
-    /// The token; `None` and an empty one are two things.
+    /// The SASL token. On the wire, `None` is different from an empty token.
     pub token: Option<Vec<u8>>,
 }
 
-/// Why bytes are no packet.
+/// Why the input is not a valid [`AuthPacket`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BadPacket {
-    /// They do not start with the magic number.
+    /// The input does not start with the magic number.
     NotAuth,
-    /// The token's length is negative (but not -1), or beyond the bound.
+    /// The token's length is negative (other than -1) or exceeds the limit.
     Length(i32),
 }
 
-/// What bytes are so far.
+/// The result of decoding input that may be incomplete.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Decoded {
-    /// A packet, and how many bytes it took.
+    /// A complete packet, and the number of bytes that it occupied.
     Packet(AuthPacket, usize),
-    /// The beginning of one: so many bytes are wanted in all, at least.
+    /// The input is incomplete. At least this many bytes are needed in total.
     Wants(usize),
 }
 
-/// Do the first 8 bytes that a server sends begin an exchange? `None`: there are fewer than 8.
+/// Returns whether the first 8 bytes from a server start a SASL exchange, or `None` if there are fewer than
+/// 8.
 pub fn is_auth(bytes: &[u8]) -> Option<bool> {
     bytes.first_chunk::<8>().map(|first| i64::from_be_bytes(*first) == MAGIC)
 }
 
 impl AuthPacket {
-    /// Writes the packet.
+    /// Appends the encoded packet to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut w = Writer::new(out);
         w.i64(MAGIC);
@@ -92,11 +96,11 @@ impl AuthPacket {
         w.buffer(self.token.as_deref());
     }
 
-    /// Reads a packet from the front of `bytes`.
+    /// Decodes a packet from the start of `bytes`.
     ///
     /// # Errors
     ///
-    /// The bytes cannot become a packet, however many follow.
+    /// Fails if no further input could make `bytes` a valid packet.
     pub fn decode(bytes: &[u8]) -> Result<Decoded, BadPacket> {
         match is_auth(bytes) {
             None => return Ok(Decoded::Wants(8)),
@@ -122,7 +126,7 @@ impl AuthPacket {
     }
 }
 
-/// Status and length of the token.
+/// Reads the status and the token's length from the header.
 fn head(bytes: &[u8]) -> Result<(i32, i32), JuteError> {
     let mut r = Reader::new(bytes);
     r.i64()?;
@@ -134,7 +138,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// A packet that Java 3.9.5's `SaslQuorumAuthLearner` sends: an empty token, in progress.
+    /// Includes the packet that `SaslQuorumAuthLearner` sends in ZooKeeper 3.9.5: in progress, with an empty
+    /// token.
     #[test]
     fn the_layout_is_javas() {
         let mut out = Vec::new();

@@ -1,16 +1,18 @@
-//! The bytes of packets between a leader and its learners.
+//! Encodes and decodes the packets between a leader and its learners.
 //!
 //! ```text
 //! kind (4)   zxid (8)   data: length (4), -1 for none, and its bytes   auth: count (4), -1 for none, and pairs of strings
 //! ```
 //!
-//! Packets follow each other without a length in front: [`Packet::decode`] finds the end of one from within.
+//! Packets have no length prefix, so [`Packet::decode`] finds the end of a packet by parsing it.
 //!
 //! # Invariants
 //!
-//! * A length is judged before a byte behind it is awaited: a stream that cannot become a packet is refused
-//!   with its header, and one that waits holds no more than the bound.
-//! * What is decoded is encoded to the same bytes, but for null strings and empty lists of identities.
+//! * Each length is checked before the decoder waits for the bytes that it announces. Invalid input is
+//!   rejected as soon as its header has arrived, and an incomplete packet never needs more buffer space than
+//!   the limits allow.
+//! * Encoding a decoded packet reproduces the same bytes, except for null strings and empty lists of
+//!   identities.
 
 use super::{BadPacket, Packet, PacketKind};
 use crate::jute::{JuteError, Reader, Writer};
@@ -18,10 +20,11 @@ use crate::limits::{PEER_AUTH_BYTES, PEER_AUTH_IDS};
 use crate::types::{Id, Zxid};
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Bytes in front of the payload.
+/// The size of the header before the payload, in bytes.
 const HEAD: usize = 16;
 
-/// Bytes of a packet with this payload and nothing proven: what a queue of packets has to count.
+/// The encoded size of a packet with a payload of `data` bytes and no identities. Queues use it to account
+/// for their memory.
 pub const fn encoded_len(data: Option<usize>) -> usize {
     match data {
         Some(n) => HEAD + n + 4,
@@ -29,19 +32,20 @@ pub const fn encoded_len(data: Option<usize>) -> usize {
     }
 }
 
-/// Writes a packet without identities, as all but requests are.
+/// Appends a packet without identities to `out`. Only requests ever carry identities.
 pub fn write_packet(kind: PacketKind, zxid: Zxid, data: Option<&[u8]>, out: &mut Vec<u8>) {
     out.reserve(encoded_len(data.map(<[u8]>::len)));
     let mut w = Writer::new(out);
     w.i32(kind.number());
     w.i64(zxid.0);
     w.buffer(data);
-    // Java's leader takes no null list from a request.
+    // A ZooKeeper leader does not accept a null list of identities in a request, so a request gets an empty
+    // list.
     w.i32(if kind == PacketKind::Request { 0 } else { -1 });
 }
 
 impl Packet {
-    /// Writes the packet.
+    /// Appends the encoded packet to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         if self.auth.is_empty() {
             return write_packet(self.kind, self.zxid, self.data.as_deref(), out);
@@ -56,18 +60,19 @@ impl Packet {
         });
     }
 
-    /// The packet as bytes of its own.
+    /// Encodes the packet into a new buffer.
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Vec::new();
         self.encode(&mut out);
         out.into()
     }
 
-    /// Takes one whole packet from the front, if there is one. `limit` bounds its payload, bytes.
+    /// Removes one complete packet from the start of `from`, or returns `None` if more input is needed.
+    /// `limit` is the maximum size of the payload, in bytes.
     ///
     /// # Errors
     ///
-    /// The bytes cannot become a packet, however many follow.
+    /// Fails if no further input could make the buffer a valid packet.
     pub fn decode(from: &mut BytesMut, limit: usize) -> Result<Option<Packet>, BadPacket> {
         let Some(found) = frame(from, limit)? else { return Ok(None) };
         let whole = from.split_to(found.total).freeze();
@@ -76,16 +81,18 @@ impl Packet {
     }
 }
 
-/// A whole packet at the front of a stream.
+/// A complete packet at the start of a buffer, whose payload has not been split off yet.
 struct Found {
     kind: PacketKind,
     zxid: Zxid,
+    /// The length of the payload, if there is one.
     data: Option<usize>,
     auth: Vec<Id>,
+    /// The encoded size of the whole packet.
     total: usize,
 }
 
-/// Looks for a whole packet.
+/// Parses the packet at the start of `bytes` without consuming it. Returns `None` if it is incomplete.
 fn frame(bytes: &[u8], limit: usize) -> Result<Option<Found>, BadPacket> {
     let mut head = bytes;
     if head.len() < 4 {
@@ -104,7 +111,8 @@ fn frame(bytes: &[u8], limit: usize) -> Result<Option<Found>, BadPacket> {
     Ok(Some(Found { kind, zxid, data, auth, total: HEAD + payload + used }))
 }
 
-/// A length of at most `most`; -1 is none.
+/// Checks that the length `n` is at most `most`. A length of -1 is a null value and yields `None`. `what`
+/// names the field in the error.
 fn bounded(what: &'static str, n: i32, most: usize) -> Result<Option<usize>, BadPacket> {
     match usize::try_from(n) {
         Ok(length) if length <= most => Ok(Some(length)),
@@ -113,13 +121,16 @@ fn bounded(what: &'static str, n: i32, most: usize) -> Result<Option<usize>, Bad
     }
 }
 
-/// The list of identities at the front of `bytes` and how many bytes it took; `None`: more are to come.
+/// Decodes the list of identities at the start of `bytes`, and returns it with its encoded size. Returns
+/// `None` if it is incomplete.
 fn identities(bytes: &[u8]) -> Result<Option<(Vec<Id>, usize)>, BadPacket> {
     let mut rest = bytes;
     if rest.len() < 4 {
         return Ok(None);
     }
     let count = bounded("a list of identities", rest.get_i32(), PEER_AUTH_IDS)?.unwrap_or(0);
+    // Each identity is two strings, a scheme and an id. Check all their lengths first, so that nothing is
+    // allocated for a list that is incomplete or too large.
     let mut spans = 0usize;
     for _ in 0..count * 2 {
         let Some(length) = rest.get(spans..).and_then(|r| r.first_chunk::<4>()) else { return Ok(None) };
@@ -135,7 +146,7 @@ fn identities(bytes: &[u8]) -> Result<Option<(Vec<Id>, usize)>, BadPacket> {
     let mut r = Reader::new(rest.get(..spans).unwrap_or_default());
     let mut auth = Vec::with_capacity(count);
     for _ in 0..count {
-        auth.push(identity(&mut r).map_err(|_| BadPacket::Form("an identity that is no text"))?);
+        auth.push(identity(&mut r).map_err(|_| BadPacket::Form("an identity in the packet is not a valid string"))?);
     }
     Ok(Some((auth, 4 + spans)))
 }
@@ -192,7 +203,7 @@ mod tests {
         }
         let long = [with(1), (PEER_AUTH_BYTES as i32 + 1).to_be_bytes().to_vec()].concat();
         assert!(decode(&long).is_err());
-        // Many long identities: refused by their sum, before the last one is awaited.
+        // Several long identities are rejected for their total size, before the last one has arrived.
         let one =
             [&(PEER_AUTH_BYTES as i32 - 100).to_be_bytes()[..], &vec![b'x'; PEER_AUTH_BYTES - 100]].concat();
         let two = [with(1), one, (PEER_AUTH_BYTES as i32 - 100).to_be_bytes().to_vec()].concat();

@@ -1,29 +1,31 @@
-//! Why bytes of a member are not what the protocol allows.
+//! The error type for malformed input from another server.
 //!
 //! # Invariants
 //!
-//! * Numbers are quoted, text never: what a stranger sends does not reach the log by an error.
+//! * An error may contain numbers from the input, but never text, so that text from an unauthenticated peer
+//!   cannot reach the log through it.
 
 use std::fmt;
 
-/// Bytes that no member sends: the connection that brought them is to be closed, nothing else.
+/// Input that violates the protocol. The connection on which it arrived has to be closed, and nothing else is
+/// affected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum BadPacket {
-    /// A packet of a kind that does not exist.
+    /// The packet type is unknown.
     Kind(i32),
-    /// A length (of what) is negative or beyond its bound.
+    /// A length is negative or exceeds its limit. The string names the field.
     Length(&'static str, i64),
-    /// Something has a form that its kind does not allow.
+    /// The input is malformed. The string is the whole error message.
     Form(&'static str),
-    /// The first number of an election connection is no known protocol version.
+    /// An election connection starts with an unknown protocol version.
     Version(i64),
 }
 
 impl fmt::Display for BadPacket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            BadPacket::Kind(n) => write!(f, "{n} is no kind of packet"),
-            BadPacket::Length(what, n) => write!(f, "{what} of the unreasonable length {n}"),
+            BadPacket::Kind(n) => write!(f, "unknown packet type {n}"),
+            BadPacket::Length(what, n) => write!(f, "{what} has the invalid length {n}"),
             BadPacket::Form(what) => write!(f, "{what}"),
             BadPacket::Version(n) => write!(f, "unknown protocol version {n}"),
         }

@@ -1,4 +1,4 @@
-//! What the members of an ensemble with two sites tell each other over their election connections.
+//! The heartbeat that the members of an ensemble with two sites exchange over their election connections.
 //!
 //! ```text
 //! "OXS1"   flags (4)   generation (4)   epoch (4)   last zxid (8)   floor (8)   lag: ms (4), transactions (4)
@@ -6,61 +6,64 @@
 //!
 //! # Invariants
 //!
-//! * A heartbeat has the length of a notification of ZooKeeper 3.4 and a state that does not exist. Servers that do
-//!   not know it ignore it.
-//! * It holds no time of day: the clocks of the sites may differ by any amount.
+//! * A heartbeat has the same length as a ZooKeeper 3.4 notification, and its marker reads as an invalid
+//!   state. Servers that do not know heartbeats therefore ignore it.
+//! * A heartbeat contains no wall-clock time, so the clocks of the two sites may differ by any amount.
 
 use crate::jute::{Reader, Writer};
 use crate::types::{Generation, Zxid};
 
 const MARKER: &[u8] = b"OXS1";
 
-/// Stands for a value that is absent.
+/// Encodes an absent value.
 const NONE: i32 = -1;
 
-/// How far a member's durable copy goes. The order is that of votes.
+/// How recent the history on a member's disk is. Positions are ordered like votes: by epoch, then by zxid.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Position {
     /// `currentEpoch`.
     pub epoch: u32,
-    /// The end of the log.
+    /// The last zxid in the log.
     pub last: Zxid,
 }
 
-/// How far a member was behind the leader when it heard of it last.
+/// How far a member lags behind the leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Lag {
-    /// Writes of so many milliseconds were missing.
+    /// The time span of the missing writes, in milliseconds.
     pub millis: u32,
-    /// So many transactions were missing.
+    /// The number of missing transactions.
     pub transactions: u32,
 }
 
-/// The state of one member.
+/// The state of the member that sends the heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Heartbeat {
-    /// The newest one that the member has heard of.
+    /// The newest generation that the sender knows of.
     pub generation: Generation,
-    /// `None` without a copy that it trusts, and until the generation is durable there.
+    /// The sender's history. It is `None` if the sender has no data that it trusts, or has not written the
+    /// generation to disk yet.
     pub position: Option<Position>,
-    /// The first leader of the generation must hold this transaction. `None` until the generation is confirmed.
+    /// The zxid that the first leader of the generation must have. It is `None` until the generation is
+    /// confirmed.
     pub floor: Option<Zxid>,
-    /// `None` if it has not been level with a leader since its start.
+    /// The sender's lag when it last heard from the leader, or `None` if it has not caught up with a leader
+    /// since it started.
     pub lag: Option<Lag>,
-    /// It serves clients, as the leader or under one.
+    /// Whether the sender serves clients, as the leader or as a learner.
     pub serves: bool,
-    /// It is the established leader.
+    /// Whether the sender is the established leader.
     pub leads: bool,
-    /// It learns from the leader itself, not through another member.
+    /// Whether the sender is connected directly to the leader, and not through a relay.
     pub direct: bool,
-    /// A member of the active site answers there.
+    /// Whether the sender is in contact with a member of the active site.
     pub hears_active: bool,
-    /// An operator has asked it for a planned switch.
+    /// Whether an operator has requested a planned switch on the sender.
     pub wants_switch: bool,
 }
 
 impl Heartbeat {
-    /// Writes it, without a length in front.
+    /// Appends the encoded heartbeat to `out`, without a length prefix.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let number = |n: u32| i32::try_from(n).unwrap_or(i32::MAX);
         let flags = [self.serves, self.leads, self.direct, self.hears_active, self.wants_switch];
@@ -75,7 +78,7 @@ impl Heartbeat {
         w.i32(self.lag.map_or(NONE, |lag| number(lag.transactions)));
     }
 
-    /// `None` if the bytes are no heartbeat.
+    /// Decodes a heartbeat, or returns `None` if `bytes` is not a valid one.
     pub fn decode(bytes: &[u8]) -> Option<Heartbeat> {
         let mut r = Reader::new(bytes.strip_prefix(MARKER)?);
         let number = |n: i32| u32::try_from(n).ok();

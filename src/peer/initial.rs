@@ -1,14 +1,18 @@
-//! The first bytes of an election connection: who calls (`QuorumCnxManager.InitialMessage`).
+//! The first message on an election connection, in which the connecting server identifies itself (ZooKeeper's
+//! `QuorumCnxManager.InitialMessage`).
 //!
 //! ```text
-//! protocol (8): -65536 (one address) or -65535 (several, joined by |), or, before 3.5, the id and nothing else
-//! id (8)   length (4)   host:port, an IPv6 address in brackets
+//! protocol (8): -65536 for one address, or -65535 for several, separated by |
+//! id (8)   length (4)   host:port, with an IPv6 address in brackets
 //! ```
+//!
+//! Servers older than ZooKeeper 3.5 send only their id.
 //!
 //! # Invariants
 //!
-//! * The text of addresses is bounded by [`PEER_INITIAL_BYTES`] before a byte of it is awaited.
-//! * Nothing is resolved here: a host stays a name.
+//! * The length of the address list is checked against [`PEER_INITIAL_BYTES`] before the decoder waits for
+//!   the list.
+//! * Host names are not resolved here.
 
 use super::BadPacket;
 use crate::jute::Writer;
@@ -17,19 +21,19 @@ use crate::types::ServerId;
 use std::fmt;
 use std::net::IpAddr;
 
-/// How a caller introduces itself.
+/// The format in which a connecting server identifies itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum InitialProtocol {
-    /// By its id alone: servers before 3.5.
+    /// Only the id, as sent by servers older than ZooKeeper 3.5.
     Legacy,
-    /// With one address (3.5, and later ones without `multiAddress.enabled`).
+    /// The id and one address, as sent by 3.5, and by later versions without `multiAddress.enabled`.
     One,
-    /// With several.
+    /// The id and several addresses.
     Several,
 }
 
 impl InitialProtocol {
-    /// Its number on the wire; legacy callers have none.
+    /// The protocol number on the wire. The legacy format has none.
     const fn number(self) -> Option<i64> {
         match self {
             InitialProtocol::Legacy => None,
@@ -42,7 +46,7 @@ impl InitialProtocol {
 /// A host and its election port.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ElectionAddress {
-    /// Name or address, IPv6 without brackets.
+    /// A host name or an IP address. An IPv6 address has no brackets here.
     pub host: String,
     pub port: u16,
 }
@@ -56,31 +60,33 @@ impl fmt::Display for ElectionAddress {
     }
 }
 
-/// Who calls, and where it can be called.
+/// The id of a connecting server, and the addresses at which it can be called back.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Initial {
-    /// How it introduces itself.
+    /// The format of the message.
     pub protocol: InitialProtocol,
-    /// Its id.
+    /// The id of the connecting server.
     pub server: ServerId,
-    /// Where it listens, wildcards left out; empty: where the configuration says.
+    /// The addresses on which the server listens, without wildcard addresses. If the list is empty, the
+    /// addresses from the configuration are used.
     pub addresses: Vec<ElectionAddress>,
 }
 
-/// What bytes are so far.
+/// The result of decoding input that may be incomplete.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum InitialDecoded {
-    /// A whole message, and how many bytes it took.
+    /// A complete message, and the number of bytes that it occupied.
     Initial(Initial, usize),
-    /// The beginning of one: so many bytes are wanted in all, at least.
+    /// The input is incomplete. At least this many bytes are needed in total.
     Wants(usize),
 }
 
-/// Bytes in front of the addresses.
+/// The size of the header before the addresses, in bytes.
 const HEAD: usize = 20;
 
 impl Initial {
-    /// Writes the message. With [`InitialProtocol::One`] the first address alone is sent, as Java does.
+    /// Appends the encoded message to `out`. With [`InitialProtocol::One`], only the first address is sent,
+    /// as in ZooKeeper.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut w = Writer::new(out);
         if let Some(number) = self.protocol.number() {
@@ -96,14 +102,16 @@ impl Initial {
         w.buffer(Some(texts.join("|").as_bytes()));
     }
 
-    /// Reads a message from the front of `bytes`.
+    /// Decodes a message from the start of `bytes`.
     ///
     /// # Errors
     ///
-    /// The bytes cannot become a message: an unknown protocol, an impossible length, or addresses that are none.
+    /// Fails if the protocol is unknown, the length is out of range, or an address is malformed.
     pub fn decode(bytes: &[u8]) -> Result<InitialDecoded, BadPacket> {
         let Some(first) = number(bytes, 0) else { return Ok(InitialDecoded::Wants(8)) };
         let protocol = match first {
+            // Protocol numbers are negative, so any other value is the id of a server that uses the legacy
+            // format.
             0.. => {
                 let legacy = Initial {
                     protocol: InitialProtocol::Legacy,
@@ -129,7 +137,7 @@ impl Initial {
             .ok_or(BadPacket::Length("a list of election addresses", i64::from(length)))?;
         let Some(text) = bytes.get(HEAD..end) else { return Ok(InitialDecoded::Wants(end)) };
         let text =
-            std::str::from_utf8(text).map_err(|_| BadPacket::Form("election addresses that are no text"))?;
+            std::str::from_utf8(text).map_err(|_| BadPacket::Form("the election addresses are not valid UTF-8"))?;
         let addresses = addresses(text)?;
         Ok(InitialDecoded::Initial(Initial { protocol, server: ServerId(server), addresses }, end))
     }
@@ -139,12 +147,12 @@ fn number(bytes: &[u8], at: usize) -> Option<i64> {
     Some(i64::from_be_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
-/// `host:port|host:port`; addresses that stand for all are left out, as in Java.
+/// Parses a list of the form `host:port|host:port`. Wildcard addresses are dropped, as in ZooKeeper.
 fn addresses(text: &str) -> Result<Vec<ElectionAddress>, BadPacket> {
     let mut addresses = Vec::new();
     for part in text.split('|') {
         let address =
-            address(part).ok_or(BadPacket::Form("an election address that does not read host:port"))?;
+            address(part).ok_or(BadPacket::Form("an election address is not of the form host:port"))?;
         if !address.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
             addresses.push(address);
         }

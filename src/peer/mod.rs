@@ -1,9 +1,12 @@
-//! Quorum and election wire: what members say to each other, and the login in front of it.
+//! The wire formats that the members of an ensemble use with each other, on the election port and on the
+//! quorum port, including the SASL exchange at the start of a connection.
+//!
+//! This module only encodes and decodes. The protocol logic is in `zab`.
 //!
 //! # Invariants
 //!
-//! * Every decoder is total and bounded.
-//! * What Java sends is read; what is written Java reads (3.4 to 3.9).
+//! * No decoder panics on any input, and each one bounds the memory that it uses.
+//! * The formats are compatible in both directions with ZooKeeper 3.4 to 3.9.
 
 pub mod auth_packet;
 pub mod codec;

@@ -1,37 +1,40 @@
-//! What members tell each other while they elect (`FastLeaderElection.ToSend`).
+//! The notification that carries a vote in a leader election (ZooKeeper's `FastLeaderElection.ToSend`).
+//!
+//! Each version of the format extends the previous one:
 //!
 //! ```text
 //! state (4)   leader (8)   zxid (8)   round (8)                    28 bytes: before 3.4
-//! epoch (8)   version (4), which is not looked at                  40 bytes: 3.4
+//! epoch (8)   version (4), ignored if the message ends here        40 bytes: 3.4
 //! length (4) and text of the configuration                         version 2: since 3.5
 //! ```
 //!
 //! # Invariants
 //!
-//! * A notification says what its sender holds durably, never what it hopes for.
-//! * Bytes behind what a version has to hold are ignored: a later version may add some.
+//! * The zxid and epoch in a vote describe what the candidate has on disk, never a write that is still
+//!   pending.
+//! * Bytes after the last known field are ignored, because a later version may add fields.
 
 use super::BadPacket;
 use crate::jute::{JuteError, Reader, Writer};
 use crate::limits::PEER_NOTIFICATION_BYTES;
 use crate::types::{ServerId, Zxid};
 
-/// What a member does (`QuorumPeer.ServerState`).
+/// The role of a member (ZooKeeper's `QuorumPeer.ServerState`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub enum PeerState {
-    /// Elects.
+    /// The member has no leader, and is taking part in an election.
     #[default]
     Looking,
-    /// Follows a leader, with a vote.
+    /// The member is a follower.
     Following,
-    /// Leads.
+    /// The member is the leader.
     Leading,
-    /// Follows a leader, without a vote.
+    /// The member is an observer, which follows the leader without voting.
     Observing,
 }
 
 impl PeerState {
-    /// Its number on the wire.
+    /// The number that represents this state on the wire.
     pub const fn number(self) -> i32 {
         match self {
             PeerState::Looking => 0,
@@ -41,7 +44,7 @@ impl PeerState {
         }
     }
 
-    /// The state of a number.
+    /// Decodes a state, or returns `None` if the number is unknown.
     pub const fn from_number(number: i32) -> Option<PeerState> {
         Some(match number {
             0 => PeerState::Looking,
@@ -53,29 +56,31 @@ impl PeerState {
     }
 }
 
-/// Bytes of the shortest notification, without an epoch.
+/// The size of the oldest format, which has no epoch.
 const OLDEST: usize = 28;
-/// Bytes of a notification whose version is not looked at.
+/// The size of the ZooKeeper 3.4 format, whose version field is ignored.
 const OLD: usize = 40;
 
+/// One member's vote, together with its state and its configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notification {
-    /// What the sender does.
+    /// The state of the sender.
     pub state: PeerState,
-    /// Whom it votes for.
+    /// The candidate that the sender votes for.
     pub leader: ServerId,
-    /// The last zxid of the one voted for.
+    /// The candidate's last zxid.
     pub zxid: Zxid,
-    /// The sender's round.
+    /// The sender's election round.
     pub election_epoch: i64,
-    /// The epoch of the one voted for.
+    /// The candidate's epoch.
     pub peer_epoch: i64,
-    /// The sender's configuration, as text; `None` from members that send none.
+    /// The text of the sender's configuration, or `None` if its format does not include one.
     pub config: Option<String>,
 }
 
 impl Notification {
-    /// Writes it: version 2 with a configuration, version 1 without one (a Java server stumbles over an empty one).
+    /// Appends the encoded notification to `out`. It uses version 2 if there is a configuration and version 1
+    /// otherwise, because ZooKeeper cannot handle an empty configuration.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut w = Writer::new(out);
         w.i32(self.state.number());
@@ -92,12 +97,12 @@ impl Notification {
         }
     }
 
-    /// Reads one, without the length in front. `None`: too short, or of a state that does not exist; Java's servers
-    /// ignore these, and so are they to be here.
+    /// Decodes a notification, without its length prefix. Returns `None` if it is too short or has an unknown
+    /// state. ZooKeeper ignores such messages, and the caller should too.
     ///
     /// # Errors
     ///
-    /// It is cut or its configuration has an impossible length: no member sends it.
+    /// Fails if the notification is too long or truncated, or if the length of its configuration is invalid.
     pub fn decode(bytes: &[u8]) -> Result<Option<Notification>, BadPacket> {
         if bytes.len() > PEER_NOTIFICATION_BYTES {
             let length = i64::try_from(bytes.len()).unwrap_or(i64::MAX);
@@ -106,12 +111,12 @@ impl Notification {
         if bytes.len() < OLDEST {
             return Ok(None);
         }
-        let read = Notification::read(bytes).map_err(|_| BadPacket::Form("a notification that is cut"))?;
+        let read = Notification::read(bytes).map_err(|_| BadPacket::Form("a notification is truncated or malformed"))?;
         let Some(state) = PeerState::from_number(read.0) else { return Ok(None) };
         Ok(Some(Notification { state, ..read.1 }))
     }
 
-    /// The number of the state, and everything else.
+    /// Reads all fields. The state is returned separately as a raw number, because it may be unknown.
     fn read(bytes: &[u8]) -> Result<(i32, Notification), JuteError> {
         let mut r = Reader::new(bytes);
         let state = r.i32()?;
@@ -121,7 +126,8 @@ impl Notification {
             leader,
             zxid,
             election_epoch,
-            // Arithmetic, as Java's: -1 stays -1.
+            // The oldest format has no epoch field, so the epoch comes from the zxid. The shift is
+            // arithmetic, as in Java, so a zxid of -1 gives an epoch of -1.
             peer_epoch: zxid.0 >> 32,
             config: None,
         };
@@ -169,7 +175,7 @@ mod tests {
         assert_eq!(Notification::decode(&encoded(None)), Ok(Some(note(None))));
         let oldest = Notification { peer_epoch: 5, ..note(None) };
         assert_eq!(Notification::decode(&bytes[..28]), Ok(Some(oldest)));
-        // Of 40 bytes the last four are a version that is not looked at, whatever they say.
+        // In a message of 40 bytes, the version in the last four bytes is ignored, whatever its value.
         assert_eq!(Notification::decode(&bytes[..40]), Ok(Some(note(None))));
     }
 

@@ -1,60 +1,61 @@
-//! Packets between a leader and its learners (`QuorumPacket`), and what is in them.
+//! The packets between a leader and its learners (ZooKeeper's `QuorumPacket`), and the types of their
+//! payloads.
 //!
-//! Types alone; [`super::codec`] and [`super::payload`] know their bytes.
-//!
-//! # Invariants
-//!
-//! * The numbers of kinds are the wire's.
+//! This file only defines the types. [`super::codec`] encodes the packets, and [`super::payload`] encodes the
+//! payloads.
 
 use super::BadPacket;
 use crate::types::{Id, ServerId, SessionId, Zxid};
 use bytes::Bytes;
 
-/// What a packet is (constants of ZooKeeper's `Leader`).
+/// The type of a packet. The discriminants are the numbers on the wire, as defined in ZooKeeper's `Leader`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum PacketKind {
-    /// Learner to leader: a client's write or sync.
+    /// Learner to leader: a client's write or `sync`.
     Request = 1,
-    /// Leader to follower: a transaction to log.
+    /// Leader to follower: a transaction to log (PROPOSE in the ZAB paper).
     Proposal = 2,
-    /// Follower to leader: logged.
+    /// Learner to leader: a proposal is on disk (ACK in the paper). With counter 0 in the zxid, it
+    /// acknowledges NEWLEADER (ACK-LD).
     Ack = 3,
-    /// Leader to follower: committed.
+    /// Leader to follower: a proposal is committed (COMMIT in the paper).
     Commit = 4,
-    /// Both: alive; the answer carries sessions that were heard of.
+    /// Both directions: a liveness check. The learner's answer lists its recently active sessions.
     Ping = 5,
-    /// Both: is this session alive, and whose is it?
+    /// Both directions: a learner asks whether a session is still valid and takes over its ownership, and the
+    /// leader replies.
     Revalidate = 6,
-    /// Leader to learner: the oldest sync asked for is answered.
+    /// Leader to learner: the reply to the learner's oldest pending `sync`.
     Sync = 7,
     /// Leader to observer: a committed transaction.
     Inform = 8,
-    /// Leader to follower: commit of a reconfiguration.
+    /// Leader to follower: the commit of a reconfiguration, with the leader of the new configuration.
     CommitAndActivate = 9,
-    /// Leader to learner: all of my history is on its way before this.
+    /// Leader to learner: the end of the leader's history (NEWLEADER in the paper).
     NewLeader = 10,
-    /// Follower to leader: the first packet.
+    /// Follower to leader: the first packet, with the follower's id and accepted epoch (CEPOCH in the paper).
     FollowerInfo = 11,
-    /// Leader to learner: serve.
+    /// Leader to learner: the leader is established, and the learner may serve clients (COMMIT-LD in the
+    /// paper).
     UpToDate = 12,
-    /// Leader to learner: what you lack follows.
+    /// Leader to learner: the transactions that the learner lacks follow.
     Diff = 13,
-    /// Leader to learner: cut your log behind this zxid.
+    /// Leader to learner: remove everything after this zxid from the log.
     Trunc = 14,
-    /// Leader to learner: a whole snapshot follows.
+    /// Leader to learner: a full snapshot follows.
     Snap = 15,
-    /// Observer to leader: the first packet.
+    /// Observer to leader: the first packet, with the observer's id and accepted epoch.
     ObserverInfo = 16,
-    /// Leader to learner: the new epoch.
+    /// Leader to learner: the new epoch (NEWEPOCH in the paper).
     LeaderInfo = 17,
-    /// Learner to leader: the new epoch is accepted.
+    /// Learner to leader: the new epoch is accepted (ACK-E in the paper).
     AckEpoch = 18,
-    /// Leader to observer: a committed reconfiguration.
+    /// Leader to observer: a committed reconfiguration, with the leader of the new configuration.
     InformAndActivate = 19,
 }
 
 impl PacketKind {
-    /// Every kind, by number.
+    /// All packet types, ordered by their number.
     pub const ALL: [PacketKind; 19] = [
         PacketKind::Request,
         PacketKind::Proposal,
@@ -77,106 +78,107 @@ impl PacketKind {
         PacketKind::InformAndActivate,
     ];
 
-    /// Its number on the wire.
+    /// The number that represents this type on the wire.
     pub const fn number(self) -> i32 {
         self as i32
     }
 
-    /// The kind of a number.
+    /// Decodes a packet type, or returns `None` if the number is unknown.
     pub fn from_number(number: i32) -> Option<PacketKind> {
         let at = usize::try_from(number).ok()?.checked_sub(1)?;
         PacketKind::ALL.get(at).copied()
     }
 }
 
+/// A packet between a leader and a learner.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Packet {
-    /// What it is.
+    /// The type of the packet.
     pub kind: PacketKind,
-    /// Its zxid; -1 where it has none.
+    /// The zxid, whose meaning depends on the type. It is usually -1 if the type does not need one.
     pub zxid: Zxid,
-    /// Its payload, by kind.
+    /// The payload, whose format depends on the type.
     pub data: Option<Bytes>,
-    /// What the client of a forwarded request has proven.
+    /// For a forwarded request, the identities with which the client has authenticated.
     pub auth: Vec<Id>,
 }
 
 impl Packet {
-    /// A packet without payload.
+    /// Creates a packet without a payload.
     pub const fn bare(kind: PacketKind, zxid: Zxid) -> Packet {
         Packet { kind, zxid, data: None, auth: Vec::new() }
     }
 
-    /// A packet with payload.
+    /// Creates a packet with a payload.
     pub const fn with(kind: PacketKind, zxid: Zxid, data: Bytes) -> Packet {
         Packet { kind, zxid, data: Some(data), auth: Vec::new() }
     }
 
-    /// Its payload.
+    /// Returns the payload of a packet whose type requires one.
     ///
     /// # Errors
     ///
-    /// It has none although its kind needs one.
+    /// Fails if the packet has no payload.
     pub fn payload(&self) -> Result<&Bytes, BadPacket> {
-        self.data.as_ref().ok_or(BadPacket::Form("a packet without the payload of its kind"))
+        self.data.as_ref().ok_or(BadPacket::Form("a packet is missing the payload that its type requires"))
     }
 }
 
-/// Who a learner is: payload of its first packet.
+/// The payload of FOLLOWERINFO and OBSERVERINFO, which identifies the learner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LearnerInfo {
-    /// Its id; `None` when it sends none and the leader has to number it.
+    /// The learner's id. If it sends none, the leader assigns one.
     pub server: Option<ServerId>,
-    /// Its protocol, 0x10000 since 3.4; 0 when it says none.
+    /// The learner's protocol version, which is 0x10000 since ZooKeeper 3.4, or 0 if it sends none.
     pub protocol: i32,
-    /// Version of the configuration it knows; `None` when it says none.
+    /// The version of the learner's configuration, if it sends one.
     pub config_version: Option<i64>,
 }
 
-/// A client's request on its way from learner to leader: payload of [`PacketKind::Request`].
+/// The payload of [`PacketKind::Request`]: a client's request that a learner forwards to the leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Forwarded {
-    /// Whose.
+    /// The session that sent the request.
     pub session: SessionId,
     /// The client's xid.
     pub cxid: i32,
-    /// Op code, as sent.
+    /// The opcode, as the client sent it.
     pub op: i32,
-    /// The request's record.
+    /// The encoded body of the request.
     pub record: Bytes,
 }
 
-/// Op code of a sync (`ZooDefs.OpCode.sync`).
+/// The opcode of `sync` (`ZooDefs.OpCode.sync`).
 const SYNC: i32 = 9;
 
 impl Forwarded {
-    /// Is it a sync, whose answer is a packet of its own?
+    /// Whether this is a `sync`, which the leader answers with a SYNC packet instead of a commit.
     pub fn is_sync(&self) -> bool {
         self.op == SYNC
     }
 }
 
-/// A session that was heard of since the last ping, and its time-out, ms.
+/// A session and its timeout, as listed in the answer to a ping or sent in a learner's REVALIDATE.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Touch {
     pub session: SessionId,
-    /// Its time-out, ms.
+    /// The session timeout, in milliseconds.
     pub timeout: i32,
 }
 
-/// A committed reconfiguration for an observer: payload of [`PacketKind::InformAndActivate`].
+/// The payload of [`PacketKind::InformAndActivate`]: a committed reconfiguration for an observer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Activation {
-    /// Who is to lead from here on.
+    /// The leader of the new configuration.
     pub leader: ServerId,
-    /// The transaction, as a proposal's payload.
+    /// The transaction, encoded as in a PROPOSAL.
     pub txn: Bytes,
 }
 
-/// The leader's word on a session: payload of its [`PacketKind::Revalidate`].
+/// The payload of the leader's reply to a [`PacketKind::Revalidate`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Revalidation {
     pub session: SessionId,
-    /// Does it live?
+    /// Whether the session is still valid.
     pub valid: bool,
 }

@@ -1,19 +1,19 @@
-//! The bytes inside packets, by kind.
+//! Encodes and decodes the payload of each type of packet.
 //!
 //! # Invariants
 //!
-//! * Every decoder is total; none allocates more than its input holds.
-//! * Bytes behind what a payload has to hold are ignored where Java ignores them, and refused elsewhere.
+//! * No decoder panics on any input, and none allocates more memory than the size of its input warrants.
+//! * Trailing bytes are ignored where ZooKeeper ignores them, and rejected elsewhere.
 
 use super::{Activation, BadPacket, Forwarded, LearnerInfo, Revalidation, Touch};
 use crate::jute::{Reader, Writer};
 use crate::types::{ServerId, SessionId};
 use bytes::Bytes;
 
-/// The protocol that we speak, and every Java server since 3.4 (`ZAB 1.0`).
+/// The protocol version of Oxkeeper, and of every ZooKeeper release since 3.4 (ZAB 1.0).
 pub const PROTOCOL: i32 = 0x1_0000;
 
-/// Bytes of a session and its time-out.
+/// The encoded size of a session id and its timeout, in bytes.
 const TOUCH: usize = 12;
 
 fn short(what: &'static str) -> BadPacket {
@@ -26,42 +26,44 @@ fn bytes(write: impl FnOnce(&mut Writer<'_, Vec<u8>>)) -> Bytes {
     out.into()
 }
 
-/// One 32-bit number: the epoch of an ACKEPOCH (-1: it counts for nothing), the protocol of a LEADERINFO.
+/// Encodes a payload of one 32-bit number. In LEADERINFO this is the protocol version. In ACKEPOCH it is the
+/// learner's `currentEpoch`, or -1 if the acknowledgement must not be counted.
 pub fn encode_number(number: i32) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
-/// See [`encode_number`]. Java's LEADERINFO and ACKEPOCH hold exactly one.
+/// Decodes the payload of LEADERINFO or ACKEPOCH. See [`encode_number`].
 ///
 /// # Errors
 ///
-/// There are fewer than four bytes.
+/// Fails if there are fewer than 4 bytes.
 pub fn decode_number(data: &[u8]) -> Result<i32, BadPacket> {
-    data.first_chunk().map(|b| i32::from_be_bytes(*b)).ok_or(short("a number of fewer than four bytes"))
+    data.first_chunk().map(|b| i32::from_be_bytes(*b)).ok_or(short("the payload of LEADERINFO or ACKEPOCH is shorter than 4 bytes"))
 }
 
-/// Who is to lead after a reconfiguration: payload of COMMITANDACTIVATE.
+/// Encodes the payload of COMMITANDACTIVATE, which is the leader of the new configuration.
 pub fn encode_designated(leader: ServerId) -> Bytes {
     Bytes::copy_from_slice(&leader.0.to_be_bytes())
 }
 
-/// See [`encode_designated`].
+/// Decodes the id of the designated leader. See [`encode_designated`].
 ///
 /// # Errors
 ///
-/// There are fewer than eight bytes.
+/// Fails if there are fewer than 8 bytes.
 pub fn decode_designated(data: &[u8]) -> Result<ServerId, BadPacket> {
-    let first = data.first_chunk().ok_or(short("a designated leader of fewer than eight bytes"))?;
+    let first = data.first_chunk().ok_or(short("the id of the designated leader is shorter than 8 bytes"))?;
     Ok(ServerId(i64::from_be_bytes(*first)))
 }
 
 impl LearnerInfo {
-    /// What we say of ourselves.
+    /// The information that this server sends about itself.
     pub const fn ours(server: ServerId, config_version: i64) -> LearnerInfo {
         LearnerInfo { server: Some(server), protocol: PROTOCOL, config_version: Some(config_version) }
     }
 
-    /// Writes as much as is known: 8, 12 or 20 bytes; nothing without an id.
+    /// Encodes the fields that are present, which gives 8, 12 or 20 bytes. Without an id, the payload is
+    /// empty.
     pub fn encode(&self) -> Bytes {
         bytes(|w| {
             let Some(server) = self.server else { return };
@@ -76,17 +78,18 @@ impl LearnerInfo {
         })
     }
 
-    /// Reads it: 8, 12 or 20 bytes and more, as Java does; an empty payload is a learner without an id.
+    /// Decodes as many fields as are present, as ZooKeeper does. An empty payload means a learner without an
+    /// id.
     ///
     /// # Errors
     ///
-    /// There are some bytes, but fewer than eight.
+    /// Fails if the payload is not empty but has fewer than 8 bytes.
     pub fn decode(data: &Bytes) -> Result<LearnerInfo, BadPacket> {
         let mut r = Reader::new(data);
         let server = match r.i64() {
             Ok(id) => Some(ServerId(id)),
             Err(_) if data.is_empty() => None,
-            Err(_) => return Err(short("a learner's id of fewer than eight bytes")),
+            Err(_) => return Err(short("the id of the learner is shorter than 8 bytes")),
         };
         let protocol = r.i32().unwrap_or(0);
         Ok(LearnerInfo { server, protocol, config_version: r.i64().ok() })
@@ -94,7 +97,7 @@ impl LearnerInfo {
 }
 
 impl Forwarded {
-    /// Writes session, xid, op code and record.
+    /// Encodes the session, the xid, the opcode and the body.
     pub fn encode(&self) -> Bytes {
         bytes(|w| {
             w.i64(self.session.0);
@@ -104,36 +107,37 @@ impl Forwarded {
         })
     }
 
-    /// Reads it; the record shares the packet's memory and is judged by whoever admits it.
+    /// Decodes a forwarded request. The body shares the packet's memory, and is not validated until the
+    /// request is admitted.
     ///
     /// # Errors
     ///
-    /// There are fewer than 16 bytes.
+    /// Fails if there are fewer than 16 bytes.
     pub fn decode(data: &Bytes) -> Result<Forwarded, BadPacket> {
         let mut r = Reader::new(data);
         let head = (|| Ok::<_, crate::jute::JuteError>((r.i64()?, r.i32()?, r.i32()?)))();
-        let (session, cxid, op) = head.map_err(|_| short("a request of fewer than 16 bytes"))?;
+        let (session, cxid, op) = head.map_err(|_| short("a forwarded request is shorter than 16 bytes"))?;
         let record = data.slice(data.len() - r.remaining()..);
         Ok(Forwarded { session: SessionId(session), cxid, op, record })
     }
 }
 
 impl Touch {
-    /// Writes one: what a learner asks with REVALIDATE.
+    /// Encodes a single session, as the payload of a learner's REVALIDATE.
     pub fn encode(&self) -> Bytes {
         Touch::encode_list(std::slice::from_ref(self))
     }
 
-    /// Reads one.
+    /// Decodes a single session.
     ///
     /// # Errors
     ///
-    /// There are fewer than 12 bytes.
+    /// Fails if there are fewer than 12 bytes.
     pub fn decode(data: &Bytes) -> Result<Touch, BadPacket> {
-        touch(&mut Reader::new(data)).ok_or(short("a session to revalidate of fewer than 12 bytes"))
+        touch(&mut Reader::new(data)).ok_or(short("a request to revalidate a session is shorter than 12 bytes"))
     }
 
-    /// Writes many: what a learner answers to a PING.
+    /// Encodes a list of sessions, as the payload of a learner's answer to a PING.
     pub fn encode_list(touches: &[Touch]) -> Bytes {
         let mut out = Vec::with_capacity(touches.len() * TOUCH);
         let mut w = Writer::new(&mut out);
@@ -144,14 +148,14 @@ impl Touch {
         out.into()
     }
 
-    /// Reads many.
+    /// Decodes a list of sessions.
     ///
     /// # Errors
     ///
-    /// The last one is cut.
+    /// Fails if the last entry is truncated.
     pub fn decode_list(data: &Bytes) -> Result<Vec<Touch>, BadPacket> {
         if !data.len().is_multiple_of(TOUCH) {
-            return Err(short("a list of sessions whose last one is cut"));
+            return Err(short("the last entry in a list of sessions is truncated"));
         }
         let mut r = Reader::new(data);
         Ok(std::iter::from_fn(|| touch(&mut r)).collect())
@@ -163,7 +167,7 @@ fn touch(r: &mut Reader<'_>) -> Option<Touch> {
 }
 
 impl Revalidation {
-    /// Writes session and verdict.
+    /// Encodes the session id and whether the session is valid.
     pub fn encode(&self) -> Bytes {
         bytes(|w| {
             w.i64(self.session.0);
@@ -171,22 +175,22 @@ impl Revalidation {
         })
     }
 
-    /// Reads it.
+    /// Decodes the leader's reply to a REVALIDATE.
     ///
     /// # Errors
     ///
-    /// There are fewer than nine bytes.
+    /// Fails if there are fewer than 9 bytes.
     pub fn decode(data: &Bytes) -> Result<Revalidation, BadPacket> {
         let mut r = Reader::new(data);
         match (r.i64(), r.bool()) {
             (Ok(session), Ok(valid)) => Ok(Revalidation { session: SessionId(session), valid }),
-            _ => Err(short("a word on a session of fewer than nine bytes")),
+            _ => Err(short("the reply to a session revalidation is shorter than 9 bytes")),
         }
     }
 }
 
 impl Activation {
-    /// Writes the designated leader and the transaction.
+    /// Encodes the designated leader and the transaction.
     pub fn encode(&self) -> Bytes {
         bytes(|w| {
             w.i64(self.leader.0);
@@ -194,11 +198,11 @@ impl Activation {
         })
     }
 
-    /// Reads it; the transaction shares the packet's memory.
+    /// Decodes the payload of INFORMANDACTIVATE. The transaction shares the packet's memory.
     ///
     /// # Errors
     ///
-    /// There are fewer than eight bytes.
+    /// Fails if there are fewer than 8 bytes.
     pub fn decode(data: &Bytes) -> Result<Activation, BadPacket> {
         let leader = decode_designated(data)?;
         Ok(Activation { leader, txn: data.slice(8..) })

@@ -1,23 +1,27 @@
-//! What Oxkeeper members add to the PING packets of the quorum protocol.
+//! Oxkeeper's extension of the PING packets of the quorum protocol.
 //!
 //! ```text
 //! ping   zxid: round              data: "OXP1"   interval in ms (4)   vouched round or -1 (8)   later additions
 //! pong   zxid: flags | round      data: sessions, as in ZooKeeper
 //! ```
 //!
-//! ZooKeeper's learners (3.4 to 3.9) and earlier releases of Oxkeeper ignore the data of a ping and echo its zxid. A
-//! learner sets flags only after it has received this data, so no other leader ever sees them.
+//! ZooKeeper's learners (3.4 to 3.9) and earlier releases of Oxkeeper ignore the data of a ping and echo its
+//! zxid. A learner sets flags only after it has received a ping with this data, so a leader without the
+//! extension never sees them.
+//!
+//! `zab/leader/rounds.rs` and `zab/answers.rs` explain how the rounds are used.
 
 use super::{Packet, PacketKind};
 use crate::jute::{Reader, Writer};
 use crate::types::Zxid;
 use std::time::Duration;
 
-/// Later versions keep the marker and append their fields.
+/// Marks the data of an extended ping. Later versions keep the marker and append their fields.
 const MARKER: &[u8] = b"OXP1";
 
-/// The bits of a pong's zxid that hold the round. The others are flags, of which unknown ones are ignored.
+/// The bits of a pong's zxid that hold the round. The other bits are flags, and unknown flags are ignored.
 const ROUND_MASK: i64 = (1 << 52) - 1;
+/// The flag by which a sender identifies itself as an Oxkeeper server that understands the extension.
 const NATIVE: i64 = 1 << 62;
 
 /// The number of a round of pings. Each leader and each relay counts its own rounds.
@@ -25,7 +29,7 @@ const NATIVE: i64 = 1 << 62;
 pub struct Round(pub u64);
 
 impl Round {
-    /// Precedes the first round. A learner's acknowledgement of NEWLEADER counts as its answer to this one.
+    /// The round before the first ping. A learner's ACK of NEWLEADER counts as its answer to this round.
     pub const NEWLEADER: Round = Round(0);
 
     #[must_use]
@@ -42,13 +46,14 @@ impl Round {
     }
 }
 
-/// A ping of an Oxkeeper leader, or of a relay that follows one.
+/// A ping from an Oxkeeper leader, or from a relay that follows one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Ping {
     pub round: Round,
     /// The longest time between two pings of the sender.
     pub interval: Duration,
-    /// The receiver's answer to this round has reached the leader, and a quorum has followed the leader since then.
+    /// The receiver's answer to this round has reached the leader, and a quorum has confirmed the leader
+    /// since then.
     pub vouched: Option<Round>,
 }
 
@@ -62,7 +67,8 @@ impl Ping {
         Packet::with(PacketKind::Ping, Zxid(self.round.bits()), data.into())
     }
 
-    /// Returns `None` for a ping of ZooKeeper or of an earlier release.
+    /// Decodes an extended ping. Returns `None` for a ping from ZooKeeper or from an earlier release of
+    /// Oxkeeper.
     pub fn from_packet(packet: &Packet) -> Option<Ping> {
         let mut reader = Reader::new(packet.data.as_deref()?.strip_prefix(MARKER)?);
         let interval = Duration::from_millis(u64::try_from(reader.i32().ok()?).ok()?);
@@ -71,14 +77,15 @@ impl Ping {
     }
 }
 
-/// A sign of life in either direction, which is not answered. It is sent only to a peer that is known to be an Oxkeeper.
+/// A sign of life that may be sent in either direction and is not answered. It is sent only to a peer that is
+/// known to be an Oxkeeper server.
 pub const KEEP_ALIVE: Packet = Packet::bare(PacketKind::Ping, Zxid(NATIVE));
 
-/// The zxid field of the answer to a ping.
+/// The contents of the zxid field in the answer to a ping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pong {
     pub round: Round,
-    /// The learner has understood the data of the ping.
+    /// Whether the learner understood the data of the ping, which identifies it as an Oxkeeper server.
     pub is_native: bool,
 }
 

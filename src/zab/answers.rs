@@ -1,12 +1,14 @@
-//! One learner's answers to pings, as its leader or relay has received them.
+//! Tracks one learner's answers to pings, on the side of its leader or relay.
 //!
-//! A learner needs to know how recently its leader was still the leader. Clocks are never compared for this; the order
-//! of events is enough. If an answer arrived before a round began, and a quorum has answered that round, then a quorum
-//! followed the leader after the learner sent its answer. The leader *vouches* for that answer in its next ping, and
-//! the learner looks up when it sent it.
+//! A learner needs to know how recently its leader was still the leader. The order of events is enough for
+//! this, so clocks are never compared. Suppose that an answer arrived before a round of pings began, and that
+//! a quorum has answered that round. Then a quorum still followed the leader after the learner sent its
+//! answer. The leader reports this in its next ping, which is called *vouching* for the answer. The learner
+//! then looks up, on its own clock, when it sent that answer.
 //!
-//! A relay does the same for its observers. It vouches for an observer's answer once the leader has vouched for a later
-//! answer of the relay, which also carried the observer's sessions.
+//! A relay (a follower that serves observers) does the same for its observers. It vouches for an observer's
+//! answer once the leader has vouched for a later answer of the relay, which also carried the observer's
+//! sessions.
 
 use crate::limits::PENDING_ANSWERS;
 use crate::peer::{Pong, Round};
@@ -15,15 +17,17 @@ use std::collections::VecDeque;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Answers {
     last: Option<Pong>,
-    /// Answers that are not vouched for yet, oldest first.
+    /// Answers that have not been vouched for yet, oldest first.
     pending: VecDeque<Pending>,
+    /// The round of the latest answer that can be vouched for.
     vouched: Option<Round>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Pending {
+    /// The round that the learner answered.
     answered: Round,
-    /// The first of the leader's rounds whose confirmation comes after this answer.
+    /// The earliest round of the leader whose confirmation allows vouching for this answer.
     needs: Round,
 }
 
@@ -34,19 +38,21 @@ impl Answers {
             return;
         }
         self.last = Some(pong);
-        // Forgetting an answer only delays what the learner is told.
+        // The new answer replaces the previous one if both wait for the same round, or if the queue is full.
+        // Dropping an answer is safe: it only delays the learner's next confirmation.
         if self.pending.len() >= PENDING_ANSWERS || self.pending.back().is_some_and(|p| p.needs == needs) {
             self.pending.pop_back();
         }
         self.pending.push_back(Pending { answered: pong.round, needs });
     }
 
-    /// Records the acknowledgement of NEWLEADER.
+    /// Records the learner's ACK of NEWLEADER, which counts as its first answer.
     pub fn record_newleader(&mut self, needs: Round) {
         self.record(Pong { round: Round::NEWLEADER, is_native: false }, needs);
     }
 
-    /// Vouches for the answers that preceded `confirmed`. Returns true if these are the first ones.
+    /// Vouches for the answers that were waiting for round `confirmed` or an earlier one. Returns `true` if
+    /// this is the first time that an answer of this learner is vouched for.
     pub fn confirm(&mut self, confirmed: Round) -> bool {
         let had_none = self.vouched.is_none();
         while let Some(oldest) = self.pending.front().filter(|p| p.needs <= confirmed) {
@@ -61,7 +67,7 @@ impl Answers {
         self.last.map_or(Round::NEWLEADER, |pong| pong.round)
     }
 
-    /// Whether the learner has marked its last answer as Oxkeeper's.
+    /// Whether the learner's last answer identified it as an Oxkeeper server.
     pub fn is_native(&self) -> bool {
         self.last.is_some_and(|pong| pong.is_native)
     }

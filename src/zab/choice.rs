@@ -1,11 +1,15 @@
-//! What a learner is sent so that it has the history of whoever serves it (`LearnerHandler.syncFollower`).
+//! Chooses how a learner is synchronized: with DIFF, TRUNC or SNAP (ZooKeeper's
+//! `LearnerHandler.syncFollower`).
+//!
+//! In the paper, NEWLEADER carries the leader's whole history. In practice the leader, or a follower that
+//! serves observers, looks at the learner's last zxid and sends only what is needed to make the two histories
+//! equal. The data that it sends for this purpose is called the learner's *sync stream*.
 //!
 //! # Invariants
 //!
-//! * A learner is cut back to a transaction of that history, never beyond an epoch's border: there
-//!   it gets a snapshot.
-//! * Whatever cannot be told for sure ends in a snapshot.
-//! * A stream ends with everything that is committed when it is chosen.
+//! * A learner is only ever truncated to a transaction of the sender's history.
+//! * If it is not certain where the two histories diverge, the learner gets a snapshot.
+//! * A sync stream includes every transaction that is committed at the time when the stream is chosen.
 
 use super::leader::ToLearner;
 use super::types::LogView;
@@ -13,35 +17,43 @@ use super::window::Window;
 use crate::peer::{Packet, PacketKind};
 use crate::types::{Zxid, mutant};
 
-/// How a learner is brought up.
+/// How a learner is synchronized.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Choice {
-    /// What it lacks follows: everything behind `after`.
+    /// DIFF: the learner's history is a prefix of the sender's, so it is sent the transactions after `after`.
     Diff {
-        /// It has this one.
+        /// The learner's last zxid.
         after: Zxid,
     },
-    /// It cuts its log behind `to`; what it lacks then follows.
+    /// TRUNC: the learner removes everything after `to` from its log, and is then sent the transactions that
+    /// it lacks.
     Trunc {
-        /// The last transaction that both have.
+        /// The last transaction that both histories contain.
         to: Zxid,
     },
-    /// Look into the log on disk first.
+    /// Undecided: the learner is older than the in-memory window, so the log on disk has to be searched
+    /// first.
     Look,
-    /// A whole snapshot.
+    /// SNAP: the learner replaces its state with a full snapshot.
     Snapshot,
 }
 
-/// Chooses by what is in memory. `from_log`: may the log on disk be asked?
+/// Chooses the mode for a learner whose last zxid is `peer`, using only the in-memory window. The result can
+/// be `SearchLog` only if `from_log` allows reading the log on disk.
 pub(super) fn choose(window: &Window, peer: Zxid, from_log: bool) -> Choice {
     let new_epoch = peer.counter() == 0;
     let (start, end) = (window.start(), window.end());
     if peer.0 < 0 {
+        // A learner that does not trust its own data reports a zxid of -1.
         Choice::Snapshot
     } else if peer == end {
         Choice::Diff { after: peer }
     } else if peer > end {
-        // A new epoch's zxid stands for a snapshot of an established leader: what it holds cannot be cut.
+        // The learner has transactions that are not committed here, so it has to remove them. If some of them
+        // are still outstanding on the leader, they are proposed to the learner again afterwards.
+        //
+        // A zxid with counter 0 is not a transaction. It labels a snapshot that the learner received from an
+        // established leader, and a snapshot cannot be truncated.
         if new_epoch { Choice::Snapshot } else { Choice::Trunc { to: end } }
     } else if peer >= start {
         let (before, from) = window.around(peer);
@@ -53,7 +65,7 @@ pub(super) fn choose(window: &Window, peer: Zxid, from_log: bool) -> Choice {
     }
 }
 
-/// Chooses by what the log on disk holds around the learner's zxid.
+/// Chooses the mode for a learner whose last zxid is `peer`, using the result of a search in the log on disk.
 pub(super) fn choose_by_log(peer: Zxid, view: &LogView) -> Choice {
     match view.floor {
         Some(floor) if view.affordable && peer.0 >= 0 => match floor == peer {
@@ -64,20 +76,29 @@ pub(super) fn choose_by_log(peer: Zxid, view: &LogView) -> Choice {
     }
 }
 
-/// The learner's zxid lies in the history: `before` it and `from` it on.
+/// Chooses the mode for a learner whose last zxid, `peer`, is within the range of the sender's history.
+/// `before` is the last transaction before `peer`, and `from` is the first one at or after it.
 fn within(peer: Zxid, before: Option<Zxid>, from: Option<Zxid>) -> Choice {
     match (before, from) {
+        // Only one leader assigns the zxids of an epoch, so two histories that contain the same zxid are
+        // equal up to it.
         (_, Some(same)) if same == peer => Choice::Diff { after: peer },
-        // A snapshot of an established leader: it has everything before its epoch.
+        // The learner has a snapshot from the start of an established epoch, which includes everything that
+        // was committed before that epoch.
         _ if peer.counter() == 0 => Choice::Diff { after: peer },
+        // The learner's last transaction is not in the sender's history. As in ZooKeeper, TRUNC is used only
+        // if that history continues in the same epoch. Otherwise the learner may not have `before` at all,
+        // and needs a snapshot.
         (Some(before), Some(next)) if next.epoch() == peer.epoch() => Choice::Trunc { to: before },
         (Some(_), _) if mutant::on("diff-for-foreign-tail") => Choice::Diff { after: peer },
         _ => Choice::Snapshot,
     }
 }
 
-/// The items of a stream, up to the last committed transaction. `floor`: where reading the log on disk begins, if it
-/// was looked into; what follows the window's beginning comes from memory.
+/// Builds the sync stream for `choice`, up to the last committed transaction.
+///
+/// If the log on disk was searched, `floor` is the zxid after which it has to be read. The log supplies the
+/// transactions up to the start of the window, and the window supplies the rest.
 pub(super) fn stream(window: &Window, choice: Choice, floor: Option<Zxid>) -> Vec<ToLearner> {
     let committed = window.end();
     let (first, mut from) = match choice {
@@ -90,6 +111,7 @@ pub(super) fn stream(window: &Window, choice: Choice, floor: Option<Zxid>) -> Ve
         from = window.start();
         items.push(ToLearner::Log { after, upto: from });
     }
+    // Committed transactions are replayed as pairs of PROPOSAL and COMMIT, as in ZooKeeper.
     for p in window.after(from) {
         items.push(ToLearner::Packet(Packet::with(PacketKind::Proposal, p.zxid, p.bytes.clone())));
         items.push(ToLearner::Packet(Packet::bare(PacketKind::Commit, p.zxid)));

@@ -1,12 +1,16 @@
-//! Which configurations a member knows, and what a new one means for it (`QuorumPeer`'s
-//! `setLastSeenQuorumVerifier`, `processReconfig`; `Leader.getDesignatedLeader`).
+//! Tracks the active and the proposed configuration of the ensemble, and works out how a reconfiguration
+//! affects this member.
+//!
+//! This corresponds to ZooKeeper's `QuorumPeer.setLastSeenQuorumVerifier`, `QuorumPeer.processReconfig` and
+//! `Leader.getDesignatedLeader`.
 //!
 //! # Invariants
 //!
-//! * The active configuration only gets newer. A proposed one counts from the moment it is seen
-//!   until it is active or a leader proposes another.
-//! * Without `reconfigEnabled` nothing ever changes.
-//! * The leader that a reconfiguration designates votes in the new configuration and has
+//! * The version of the active configuration never decreases.
+//! * A proposed configuration counts towards quorums from the moment it is received until it is activated or
+//!   a leader proposes a different one.
+//! * Without `reconfigEnabled`, neither configuration ever changes.
+//! * If a reconfiguration designates a new leader, that member is a voter in the new configuration and has
 //!   acknowledged the reconfiguration.
 
 use super::quorum::{Quorum, Quorums};
@@ -17,32 +21,34 @@ use crate::types::{ServerId, Zxid};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The configurations that a member knows.
+/// The active and the most recently proposed configuration, as known to one member.
 #[derive(Clone, Debug)]
 pub struct Membership {
     me: ServerId,
     reconfig: bool,
-    /// Whether the member observes. `peerType` decides only until a new configuration is activated: a member that
-    /// is missing from that one follows without a vote, as in ZooKeeper.
+    /// Whether this member is an observer. `peerType` matters only until a new configuration is activated. A
+    /// member that is missing from that configuration becomes a follower without a vote, as in ZooKeeper.
     observer: bool,
     active: Arc<Quorum>,
     last_seen: Arc<Quorum>,
 }
 
-/// What an activated configuration means.
+/// What a member has to do after a configuration was activated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Activated {
-    /// The configuration is new here: it has to be written, and connections follow it.
+    /// The active configuration has changed, so the member has to write it to disk and update its
+    /// connections.
     pub changed: bool,
-    /// The member's role or its leader is another now: a learner leaves its leader.
+    /// The member's role or its leader has changed, so a learner has to disconnect from its leader.
     pub leave: bool,
-    /// The role to take after that, without an election.
+    /// The role that the member takes next, without an election.
     pub next: Option<(PeerState, Vote)>,
 }
 
 impl Membership {
-    /// What the configuration files of `me` say: the active configuration, and a proposed one
-    /// that was not active when the member stopped. `observer` is `peerType`.
+    /// Creates the membership of `me` from its configuration files. `last_seen` is a configuration that had
+    /// been proposed, but not activated, when the member stopped. `observer` is whether `peerType` is
+    /// `observer`.
     pub fn new(
         me: ServerId,
         active: &Ensemble,
@@ -57,7 +63,7 @@ impl Membership {
         Membership { me, reconfig, observer, active, last_seen }
     }
 
-    /// What has to agree.
+    /// The configurations in each of which a decision currently needs a quorum.
     pub fn quorums(&self) -> Quorums {
         Quorums::new(self.active.clone(), Some(self.last_seen.clone()))
     }
@@ -72,19 +78,22 @@ impl Membership {
         &self.last_seen
     }
 
-    /// Does the member follow without a vote?
+    /// Whether this member is an observer.
     pub fn observes(&self) -> bool {
         self.observer
     }
 
-    /// Is a reconfiguration under way?
+    /// Whether a reconfiguration has been proposed but not yet activated.
     pub fn is_pending(&self) -> bool {
         self.last_seen.version() != self.active.version()
     }
 
-    /// A leader proposes this configuration, in a transaction or with NEWLEADER; true if it is
-    /// another one than before, which has to be kept (`.dynamic.next`). An older one takes the
-    /// place of a newer one, too: the leader does not know the newer one.
+    /// Records a configuration that the leader has proposed, in a transaction or with NEWLEADER. Returns
+    /// `true` if it differs from the previous proposal, in which case the caller has to save it in the
+    /// `.dynamic.next` file.
+    ///
+    /// An older version replaces a newer one too, because it means that the current leader does not know the
+    /// newer one.
     pub fn seen(&mut self, ensemble: &Ensemble) -> bool {
         let quorum = Quorum::new(ensemble);
         if !self.reconfig || quorum.version() == self.last_seen.version() {
@@ -94,9 +103,13 @@ impl Membership {
         true
     }
 
-    /// This configuration is committed. `led_by` is whom the member follows (or itself),
-    /// `designated` whom the leader of the moment wants to lead from now on; `None` where nobody
-    /// was asked (NEWLEADER with UPTODATE, notifications). `zxid` is the reconfiguration's.
+    /// Activates a committed configuration.
+    ///
+    /// * `led_by` is the current leader, which may be this member.
+    /// * `designated` is the member that the current leader has chosen to lead the new configuration. It is
+    ///   `None` if the configuration arrived without such a choice: in NEWLEADER (activated by UPTODATE) or
+    ///   in an election notification.
+    /// * `zxid` is the zxid of the reconfiguration.
     pub fn activate(
         &mut self,
         ensemble: &Ensemble,
@@ -118,18 +131,22 @@ impl Membership {
         if same_members(&before, &quorum) && !part_changes {
             return Activated { changed: true, ..Activated::default() };
         }
+        // No successor was named. The member stays with its leader if that leader is still a voter at the
+        // same addresses and its own role is unchanged. Otherwise it starts an election.
         let Some(designated) = designated else {
             let moved = led_by.is_none_or(|leader| !same_place(&before, &quorum, leader));
             return Activated { changed: true, leave: part_changes || moved, next: None };
         };
         let leader_changes = led_by != Some(designated);
         let leave = part_changes || leader_changes;
-        // Whom all of them now follow without having voted in a round.
+        // The members switch to the designated leader without an election, so this vote has no real epoch or
+        // round.
         let vote = Vote { leader: designated, zxid, peer_epoch: -1, election_epoch: -1 };
         let next = leave.then(|| (self.state_under(designated), vote));
         Activated { changed: true, leave, next }
     }
 
+    /// The state that this member has while `leader` leads.
     fn state_under(&self, leader: ServerId) -> PeerState {
         match self.observer {
             _ if leader == self.me => PeerState::Leading,
@@ -139,19 +156,19 @@ impl Membership {
     }
 }
 
-/// Do both list the same, whatever their versions?
+/// Whether two configurations have the same members, groups and weights. Their versions may differ.
 fn same_members(a: &Quorum, b: &Quorum) -> bool {
     let (a, b) = (a.ensemble(), b.ensemble());
     a.members == b.members && a.groups == b.groups && a.weights == b.weights
 }
 
-/// Does the member vote in both, at the same quorum addresses?
+/// Whether `id` is a voter in both configurations, with the same quorum addresses.
 fn same_place(before: &Quorum, after: &Quorum, id: ServerId) -> bool {
     let places = addresses(before, id);
     !places.is_empty() && places == addresses(after, id)
 }
 
-/// Quorum addresses of a voter, sorted; none of others.
+/// The sorted quorum addresses of `id`, or an empty list if it is not a voter.
 fn addresses(quorum: &Quorum, id: ServerId) -> Vec<(&str, u16)> {
     let member = u64::try_from(id.0).ok().and_then(|n| quorum.ensemble().members.get(&n));
     let voter = member.filter(|m| m.role == MemberKind::Participant);
@@ -161,12 +178,14 @@ fn addresses(quorum: &Quorum, id: ServerId) -> Vec<(&str, u16)> {
     all
 }
 
-/// Who leads the configuration `new` from the commit of its reconfiguration on: the leader `me`
-/// if it votes in it at the address it had, else a voter of it that acknowledged the
-/// reconfiguration and as many of the later proposals as possible. `None` only when nobody has.
+/// Chooses the member that leads once the pending reconfiguration in `quorums` is committed.
 ///
-/// `acked` is who acknowledged the reconfiguration; `later` the same of each later proposal, in
-/// order.
+/// The current leader, `me`, stays if it is a voter in the new configuration at the same addresses. Otherwise
+/// the choice is a voter of the new configuration that has acknowledged the reconfiguration and as many of
+/// the later proposals as possible. Returns `None` if no such voter has acknowledged the reconfiguration.
+///
+/// `acked` are the members that have acknowledged the reconfiguration. `later` yields the same set for each
+/// later proposal, in zxid order.
 pub fn designated<'a>(
     me: ServerId,
     quorums: &Quorums,
@@ -180,6 +199,8 @@ pub fn designated<'a>(
     let mut candidates: BTreeSet<ServerId> = acked.iter().copied().filter(|&id| new.votes(id)).collect();
     candidates.remove(&me);
     let mut best = *candidates.first()?;
+    // Narrow the candidates down, one proposal at a time. The more of these proposals the next leader has,
+    // the fewer are lost in the change of leader.
     for acks in later {
         candidates.retain(|id| acks.contains(id) && quorums.active().votes(*id));
         match candidates.first() {

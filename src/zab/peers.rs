@@ -1,12 +1,13 @@
-//! Learners of a leader, or of a follower that serves observers: who they are and how far they are.
+//! The state that a leader keeps for each connected learner. A follower that serves observers uses the same
+//! types.
 //!
 //! # Invariants
 //!
-//! * A member has one connection: a newer one takes the place of the older.
-//! * Iteration is by number of the link: the same for the same inputs.
-//! * A learner that was lost while it was brought up from the log on disk is not brought up so the next time:
-//!   the log may lack a part, which its sender alone finds out.
-//! * Where a learner's [`Feed`] says that it is behind, it has been sent every transaction up to there and none later.
+//! * Each learner has at most one connection. A new connection replaces the old one.
+//! * Iteration is ordered by link id, so the same inputs always produce the same outputs.
+//! * If a learner disconnects while it is synchronized from the log on disk, its next attempt does not use
+//!   the log. The log may have a gap, which is discovered only while it is being sent.
+//! * A learner in the state `Feed::FromLog` has been sent every transaction up to `upto`, and none after it.
 
 use super::answers::Answers;
 use super::responses::PingTimer;
@@ -14,73 +15,77 @@ use crate::limits::LEADER_LINKS;
 use crate::types::{Instant, LinkId, ServerId, Zxid};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How far a learner is.
+/// A learner's progress through the protocol. The variants are in protocol order, and the code compares them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Stage {
-    /// Connected, has not said who it is.
+    /// The learner has connected, but has not sent FOLLOWERINFO or OBSERVERINFO yet.
     Fresh,
-    /// Waits for the new epoch.
+    /// The learner has identified itself, and is waiting for the leader to choose and persist the new epoch.
     Introduced,
-    /// Was told the new epoch.
+    /// LEADERINFO has been sent, and the leader is waiting for ACKEPOCH.
     Asked,
-    /// Accepted it, waits for a quorum to do so.
+    /// The learner has sent ACKEPOCH, and is waiting until a quorum has done so.
     Waiting,
-    /// The log on disk is being looked up for it.
+    /// The log on disk is being searched for the learner's last zxid.
     Finding,
-    /// Its stream has begun, NEWLEADER is on its way.
+    /// The learner's sync stream has begun. NEWLEADER follows at its end.
     Syncing,
-    /// Acknowledged NEWLEADER.
+    /// The learner has acknowledged NEWLEADER.
     Synced,
-    /// Was told to serve.
+    /// UPTODATE has been sent, so the learner serves clients.
     Active,
 }
 
-/// How a learner that joins gets what is proposed and committed meanwhile.
+/// How a learner receives the transactions that are proposed and committed while it synchronizes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Feed {
-    /// At once. `bytes`: so much was sent since it is so, and may still wait for its connection.
+    /// Transactions are sent immediately. `bytes` is how much has been sent in this state, all of which may
+    /// still be queued for the connection.
     Live { bytes: usize },
-    /// From the log on disk, later.
+    /// The learner lags. New transactions are not queued for it, but are read from the log on disk later.
     Behind {
-        /// Everything up to here was sent, or is on its way.
+        /// Every transaction up to this one has been sent or queued.
         upto: Zxid,
-        /// Was a stretch of the log sent since it is behind? When that has left, so has all before it.
+        /// Whether a snapshot or a range of the log has been queued in this state. Once that transfer has
+        /// completed, everything that was queued before it has been sent too.
         asked: bool,
-        /// How much the leader had ever proposed when that stretch was chosen, bytes.
+        /// The total number of bytes that the leader had proposed when `upto` was last set.
         mark: u64,
     },
 }
 
-/// A learner.
+/// The state of one connected learner, comparable to ZooKeeper's `LearnerHandler`.
 #[derive(Clone, Debug)]
 pub(super) struct Peer {
     pub server: ServerId,
     pub observer: bool,
     pub stage: Stage,
-    /// When it was heard last, or when its stream moved.
+    /// When the learner last sent a packet, or its sync stream last made progress.
     pub heard: Instant,
-    /// End of its log when it accepted the epoch.
+    /// The last zxid of the learner's log, as reported in ACKEPOCH.
     pub last: Zxid,
-    /// It holds everything up to here durably.
+    /// The learner has every transaction up to this one on disk.
     pub acked: Zxid,
-    /// End of what its stream brings before NEWLEADER.
+    /// The last committed transaction that was sent before NEWLEADER. The ACK of NEWLEADER acknowledges
+    /// everything up to it.
     pub synced_to: Zxid,
-    /// A snapshot is part of its stream.
+    /// Whether the sync stream contains a snapshot.
     pub snapshot: bool,
-    /// A stretch of the log on disk is.
+    /// Whether the sync stream was chosen by searching the log on disk and is not a snapshot.
     pub from_log: bool,
-    /// When its stream began.
+    /// When the sync stream began.
     pub begun: Instant,
     pub feed: Feed,
-    /// Snapshots and stretches of the log that are on their way.
+    /// The number of snapshots and log ranges that have been queued but not completely sent.
     pub streams: u32,
-    /// NEWLEADER was sent.
+    /// Whether NEWLEADER has been sent.
     pub newleader: bool,
-    /// It was acknowledged while the learner was behind.
+    /// Whether the learner acknowledged NEWLEADER while it was lagging. That ACK takes effect when it has
+    /// caught up.
     pub adopted: bool,
-    /// The first proposal that it has not acknowledged, and since when.
+    /// The oldest proposal that the learner has not acknowledged, and when the leader began to wait for it.
     pub unacked: Option<(Zxid, Instant)>,
-    /// The last proposal sent to it.
+    /// The last proposal that was sent to the learner.
     pub sent: Zxid,
     pub answers: Answers,
     pub ping_timer: PingTimer,
@@ -110,12 +115,13 @@ impl Peer {
         }
     }
 
-    /// Does it get what is proposed now?
+    /// Whether new transactions are sent to the learner immediately.
     pub fn is_live(&self) -> bool {
         matches!(self.feed, Feed::Live { .. })
     }
 
-    /// Does it get the commit of this transaction? Where it is behind, of those that it was sent.
+    /// Whether the learner is sent the commit of `zxid`. A lagging learner gets only the commits of the
+    /// proposals that it has been sent.
     pub fn gets_commit(&self, zxid: Zxid) -> bool {
         match self.feed {
             Feed::Live { .. } => true,
@@ -123,7 +129,10 @@ impl Peer {
         }
     }
 
-    /// So many bytes more, up to `zxid`, were sent to it while it joins. Past `most` the rest waits in the log.
+    /// Records that transaction `zxid`, of `more` bytes, was queued for a learner that is synchronizing.
+    ///
+    /// Once more than `most` bytes have been queued, the learner gets later transactions from the log
+    /// instead. `mark` is the total number of bytes that the leader has proposed.
     pub fn fed(&mut self, zxid: Zxid, more: usize, most: usize, mark: u64) {
         if let Feed::Live { bytes } = &mut self.feed
             && self.stage == Stage::Syncing
@@ -135,28 +144,29 @@ impl Peer {
         }
     }
 
-    /// A proposal goes out to it.
+    /// Records that a proposal was sent, and starts waiting for its ACK unless an older one is still awaited.
     pub fn proposed(&mut self, zxid: Zxid, now: Instant) {
         self.sent = zxid;
         self.unacked = self.unacked.or(Some((zxid, now)));
     }
 
-    /// It holds everything up to here.
+    /// Records that the learner has every transaction up to `zxid` on disk.
     pub fn holds(&mut self, zxid: Zxid, now: Instant) {
         self.acked = self.acked.max(zxid);
+        // The learner is making progress, so the wait for the next unacknowledged proposal starts now.
         if self.unacked.is_some_and(|(first, _)| first <= zxid) {
             self.unacked = (self.sent > zxid).then_some((Zxid(zxid.0.saturating_add(1)), now));
         }
     }
 }
 
-/// All learners.
+/// All connected learners, by link.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Peers {
     links: BTreeMap<LinkId, Peer>,
-    /// Learners without an id are numbered downwards.
+    /// The last id given to a learner that did not send one. These ids count down from -1.
     unnumbered: i64,
-    /// Who was lost while the log was read for it.
+    /// Learners that disconnected while they were being synchronized from the log on disk.
     lost_by_log: BTreeSet<ServerId>,
 }
 
@@ -178,7 +188,9 @@ impl Peers {
         Some(peer)
     }
 
-    /// May the log on disk be read for this one? After a time without it: again.
+    /// Returns whether this learner may be synchronized from the log on disk.
+    ///
+    /// After such an attempt has failed, this returns `false` once and forgets the failure.
     pub fn trusts_log(&mut self, link: LinkId) -> bool {
         let server = self.links.get(&link).map(|peer| peer.server);
         !server.is_some_and(|server| self.lost_by_log.remove(&server))
@@ -202,13 +214,13 @@ impl Peers {
         }
     }
 
-    /// An id for a learner that sent none.
+    /// Returns a new, negative id for a learner that did not send one.
     pub fn number(&mut self) -> ServerId {
         self.unnumbered -= 1;
         ServerId(self.unnumbered)
     }
 
-    /// The connections of this member other than `link`.
+    /// The connections of `server` other than `link`.
     pub fn others_of(&self, server: ServerId, link: LinkId) -> Vec<LinkId> {
         self.iter().filter(|(l, p)| *l != link && p.server == server).map(|(l, _)| l).collect()
     }
@@ -221,22 +233,22 @@ impl Peers {
         self.links.iter_mut().map(|(link, peer)| (*link, peer))
     }
 
-    /// Links in this stage.
+    /// The links of the learners that are in `stage`.
     pub fn at(&self, stage: Stage) -> Vec<LinkId> {
         self.iter().filter(|(_, p)| p.stage == stage).map(|(l, _)| l).collect()
     }
 
-    /// Learners that were told to serve.
+    /// The learners that have been sent UPTODATE.
     pub fn active(&self) -> impl Iterator<Item = (LinkId, &Peer)> {
         self.iter().filter(|(_, p)| p.stage == Stage::Active)
     }
 
-    /// Learners that are behind.
+    /// The links of the learners that are catching up from the log on disk.
     pub fn behind(&self) -> Vec<LinkId> {
         self.iter().filter(|(_, p)| !p.is_live()).map(|(l, _)| l).collect()
     }
 
-    /// Streams under way, with or without a snapshot.
+    /// The number of learners that are synchronizing with a snapshot (if `snapshot` is true) or without one.
     pub fn syncing(&self, snapshot: bool) -> usize {
         self.iter().filter(|(_, p)| p.stage == Stage::Syncing && p.snapshot == snapshot).count()
     }

@@ -1,29 +1,30 @@
-//! What the protocol has to see of a transaction: its own zxid, and the configuration it proposes.
+//! Reads the two parts of an encoded transaction that the protocol needs: its zxid and, for a
+//! reconfiguration, the new configuration.
 //!
-//! # Invariants
-//!
-//! * Total: bytes that are no transaction hold neither.
+//! The protocol treats the rest of a transaction as opaque bytes. Malformed input yields `None` and never
+//! panics.
 
 use super::types::Proposal;
 use crate::config::quorum::Ensemble;
 use crate::txn::{self, Txn, kind};
 use crate::types::Zxid;
 
-/// Behind session and xid.
+/// Offset of the zxid in the transaction header, after the session id and the xid.
 const ZXID_AT: usize = 8 + 4;
 
-/// Behind the zxid and the time.
+/// Offset of the transaction type, after the zxid and the timestamp.
 const KIND_AT: usize = ZXID_AT + 8 + 8;
 
 impl Proposal {
-    /// The zxid inside the bytes, which a log entry must agree with.
+    /// The zxid in the encoded header, which must match the zxid under which the transaction is proposed.
     pub(super) fn inner_zxid(&self) -> Option<Zxid> {
         let bytes = self.bytes.get(ZXID_AT..ZXID_AT + 8)?;
         bytes.try_into().ok().map(|b| Zxid(i64::from_be_bytes(b)))
     }
 
-    /// The configuration that it proposes, if it is a reconfiguration.
+    /// Returns the proposed configuration if this transaction is a reconfiguration.
     pub fn configuration(&self) -> Option<Ensemble> {
+        // Check the type first, so that ordinary transactions do not have to be decoded.
         let number = self.bytes.get(KIND_AT..KIND_AT + 4)?.try_into().ok().map(i32::from_be_bytes)?;
         if number != kind::RECONFIG {
             return None;

@@ -1,17 +1,19 @@
-//! Who has to agree: majorities, and majorities of groups by weight.
+//! Decides whether a set of members is a quorum, by simple majority or by weighted groups.
 //!
 //! # Invariants
 //!
-//! * Only members with a vote count; an observer's or a stranger's word changes nothing.
-//! * Any two sets that [`Quorum::holds`] accepts have a member in common.
-//! * While a reconfiguration is pending [`Quorums::holds`] needs both configurations.
+//! * Only voters count. Observers and servers outside the configuration are ignored.
+//! * Any two sets that [`Quorum::contains_quorum`] accepts have a member in common. All of ZAB's safety
+//!   arguments rely on this.
+//! * While a reconfiguration is pending, [`Quorums::contains_quorum`] requires a quorum in both
+//!   configurations.
 
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::ServerId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// One configuration, as a rule for counting (`QuorumMaj`, `QuorumHierarchical`).
+/// A configuration together with its quorum rule (ZooKeeper's `QuorumMaj` or `QuorumHierarchical`).
 #[derive(Clone, PartialEq, Debug)]
 pub struct Quorum {
     ensemble: Ensemble,
@@ -22,23 +24,25 @@ pub struct Quorum {
 
 #[derive(Clone, PartialEq, Debug)]
 enum Rule {
+    /// A quorum is more than half of the voters.
     Majority,
+    /// A quorum has more than half of the weight in more than half of the groups.
     Groups {
-        /// Group and weight of each member that is in one.
+        /// The group and the weight of each member that belongs to a group.
         members: BTreeMap<ServerId, (u64, u64)>,
-        /// Weight of each group that weighs anything.
+        /// The total weight of each group. Groups with a total of zero are left out.
         groups: BTreeMap<u64, u64>,
     },
 }
 
-/// The number of a server as members use it among themselves.
+/// Converts a server number from the configuration into the id that is used on the wire.
 pub fn server_id(number: u64) -> ServerId {
-    // Configurations with larger numbers are refused when they are read.
+    // Larger numbers are rejected when the configuration is parsed.
     ServerId(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
 impl Quorum {
-    /// The rule of a configuration.
+    /// Derives the quorum rule from a configuration.
     pub fn new(ensemble: &Ensemble) -> Quorum {
         Quorum {
             text: ensemble.to_string().into(),
@@ -48,7 +52,7 @@ impl Quorum {
         }
     }
 
-    /// Do these agree for all? Empty configurations never do.
+    /// Whether `acks` contains a quorum. This is never true for an empty configuration.
     pub fn holds(&self, acks: &BTreeSet<ServerId>) -> bool {
         let mine = acks.iter().filter(|id| self.voters.contains(id));
         match &self.rule {
@@ -59,25 +63,27 @@ impl Quorum {
                     let sum = reached.entry(*group).or_default();
                     *sum = sum.saturating_add(*weight);
                 }
-                // A group without weight never counts: nothing is more than half of it that way.
+                // A group with a total weight of zero is not in `groups`, so it can neither be won nor raise
+                // the number of groups that are needed.
                 let won = |(group, sum): (&u64, &u64)| groups.get(group).is_some_and(|all| *sum > all / 2);
                 reached.iter().filter(|&(group, sum)| won((group, sum))).count() > groups.len() / 2
             }
         }
     }
 
-    /// Has this member a vote?
+    /// Whether `id` is a voter in this configuration.
     pub fn votes(&self, id: ServerId) -> bool {
         self.voters.contains(&id)
     }
 
-    /// Is it listed as a member without a vote?
+    /// Whether `id` is listed as an observer in this configuration.
     pub fn observes(&self, id: ServerId) -> bool {
         let number = u64::try_from(id.0).ok();
         number.and_then(|n| self.ensemble.members.get(&n)).is_some_and(|m| m.role == MemberKind::Observer)
     }
 
-    /// Weight of a candidate; 0 never leads. Without groups everybody weighs 1.
+    /// The weight of a member. A member with weight 0 is not eligible as leader. Without groups, every weight
+    /// is 1.
     pub fn weight(&self, id: ServerId) -> u64 {
         match &self.rule {
             Rule::Majority => 1,
@@ -85,22 +91,23 @@ impl Quorum {
         }
     }
 
-    /// Version of the configuration, the zxid of the transaction that made it; 0 for a static one.
+    /// The version of the configuration: the zxid of the transaction that created it, or 0 for a static
+    /// configuration.
     pub fn version(&self) -> i64 {
         i64::try_from(self.ensemble.version).unwrap_or(i64::MAX)
     }
 
-    /// Members with a vote.
+    /// The ids of all voters.
     pub fn voters(&self) -> &BTreeSet<ServerId> {
         &self.voters
     }
 
-    /// The configuration behind the rule.
+    /// The configuration from which this rule was derived.
     pub fn ensemble(&self) -> &Ensemble {
         &self.ensemble
     }
 
-    /// Its text, as members send it to each other.
+    /// The configuration in the text form that members send to each other.
     pub fn text(&self) -> &Arc<str> {
         &self.text
     }
@@ -111,7 +118,7 @@ impl Rule {
         if !ensemble.is_hierarchical() {
             return Rule::Majority;
         }
-        // Voters weigh 1 unless told otherwise; an observer in a group weighs what it is given.
+        // Without an explicit weight, a voter has weight 1 and an observer has weight 0.
         let weight = |id: &u64| {
             let votes = ensemble.members.get(id).is_some_and(|m| m.role == MemberKind::Participant);
             ensemble.weights.get(id).copied().unwrap_or(u64::from(votes))
@@ -130,8 +137,10 @@ impl Rule {
     }
 }
 
-/// The configurations in force: the active one, and a proposed one that is not yet committed
-/// (`SyncedLearnerTracker` with one or two verifiers).
+/// The configurations in which a decision needs a quorum: the active one and, during a reconfiguration, the
+/// proposed one.
+///
+/// This corresponds to ZooKeeper's `SyncedLearnerTracker` with one or two verifiers.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Quorums {
     active: Arc<Quorum>,
@@ -145,20 +154,24 @@ impl From<Arc<Quorum>> for Quorums {
 }
 
 impl Quorums {
-    /// The active configuration and the last one seen, which counts only while its version is
-    /// higher.
+    /// Combines the active configuration with the most recently proposed one, which is ignored unless its
+    /// version is higher.
     pub fn new(active: Arc<Quorum>, last_seen: Option<Arc<Quorum>>) -> Quorums {
         let next = last_seen.filter(|q| q.version() > active.version());
         Quorums { active, next }
     }
 
-    /// Do these agree for all, by every configuration in force?
+    /// Whether `acks` contains a quorum of the active configuration and, if there is one, of the proposed
+    /// configuration.
     pub fn holds(&self, acks: &BTreeSet<ServerId>) -> bool {
         self.all().all(|q| q.holds(acks))
     }
 
-    /// The highest mark that every member of some quorum has reached.
+    /// Given one value per member, returns the highest value that all members of some quorum have reached.
+    /// Returns `None` if the members in `marks` do not form a quorum.
     pub fn reached<T: Ord>(&self, mut marks: Vec<(T, ServerId)>) -> Option<T> {
+        // Add members from the highest value downwards. The member that completes a quorum has the lowest
+        // value in it.
         marks.sort_unstable_by(|a, b| b.cmp(a));
         let mut have = BTreeSet::new();
         marks.into_iter().find_map(|(mark, server)| {
@@ -167,12 +180,12 @@ impl Quorums {
         })
     }
 
-    /// Has this member a vote in any configuration in force?
+    /// Whether `id` is a voter in the active or the proposed configuration.
     pub fn votes(&self, id: ServerId) -> bool {
         self.all().any(|q| q.votes(id))
     }
 
-    /// Everybody with a vote in any configuration in force.
+    /// The voters of the active and the proposed configuration.
     pub fn voters(&self) -> BTreeSet<ServerId> {
         self.all().flat_map(|q| q.voters().iter().copied()).collect()
     }
@@ -182,7 +195,7 @@ impl Quorums {
         &self.active
     }
 
-    /// The proposed configuration, while it is not committed.
+    /// The proposed configuration, if a reconfiguration is pending.
     pub fn next(&self) -> Option<&Arc<Quorum>> {
         self.next.as_ref()
     }

@@ -1,18 +1,20 @@
-//! Which learners have answered, and how recent the pings were that they answered.
+//! Tracks which learners have answered pings, and when those pings were sent.
 //!
-//! The leader needs both to tell a silent client from a silent learner ([`crate::session::Reports`]). The arrival of an
-//! answer is not enough, because it may have been delayed: it covers only the time until its ping was sent.
+//! The leader needs both to distinguish a silent client from a silent learner (see `session::Reports`). The
+//! arrival time of an answer is not enough, because the answer may have been delayed. Its report of active
+//! sessions is only known to cover the time up to when the ping was sent.
 //!
-//! A relay collects the same for its observers and appends it to the sessions in its own answers. Such an entry has the
-//! observer's id in place of a session, and a negative timeout that gives the age of the ping. Only a leader that numbers
-//! its pings is sent these entries.
+//! A relay collects the same information about its observers, and appends it to the list of sessions in its
+//! own answers. Such an entry has the observer's id in place of the session id, and a negative timeout whose
+//! magnitude is the age of the ping in milliseconds. These entries are sent only to an Oxkeeper leader that
+//! numbers its pings.
 
 use crate::peer::{Round, Touch};
 use crate::types::{Instant, ServerId, SessionId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Times the pings of one link, one at a time.
+/// Remembers when pings were sent on one link. Only one ping is timed at a time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct PingTimer {
     in_flight: Option<(Round, Instant)>,
@@ -25,7 +27,8 @@ impl PingTimer {
         self.in_flight.get_or_insert((round, now));
     }
 
-    /// Returns when the latest answered ping was sent, at the earliest.
+    /// Records an answer to `round`. Returns a lower bound for the time at which the latest answered ping was
+    /// sent.
     pub fn answered(&mut self, round: Round) -> Option<Instant> {
         if let Some((_, sent)) = self.in_flight.take_if(|(timed, _)| *timed <= round) {
             self.asked = Some(sent);
@@ -34,19 +37,20 @@ impl PingTimer {
     }
 }
 
-/// The learners that have answered and are not passed on yet, each with the result of [`PingTimer::answered`].
+/// The learners whose answers have not been forwarded yet, each with the result of [`PingTimer::answered`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct Responses(BTreeMap<ServerId, Option<Instant>>);
 
 impl Responses {
-    /// Records the acknowledgement of NEWLEADER, which reports no sessions.
+    /// Records a learner's ACK of NEWLEADER, which carries no report of sessions.
     pub fn record_join(&mut self, learner: ServerId) {
         self.0.insert(learner, None);
     }
 
     /// Records a learner's answer, and moves the entries for its observers out of `touches`.
     pub fn record(&mut self, learner: ServerId, asked: Option<Instant>, touches: &mut Vec<Touch>) {
-        // A join is passed on by itself, because it tells the leader that earlier reports were interrupted.
+        // A pending join (`None`) must not be overwritten by an answer, because it informs the leader that
+        // the learner's earlier reports were interrupted.
         let entry = self.0.entry(learner).or_insert(asked);
         *entry = entry.and(asked);
         for entry in touches.extract_if(.., |touch| touch.timeout < 0) {
@@ -59,9 +63,10 @@ impl Responses {
         self.0.pop_first()
     }
 
-    /// Empties the list into entries for a relay's answer that leaves at `now`.
+    /// Removes all answers and encodes them as entries for a relay's own answer, which is sent at `now`.
     pub fn take_entries(&mut self, now: Instant) -> impl Iterator<Item = Touch> + use<> {
         std::mem::take(&mut self.0).into_iter().map(move |(observer, asked)| {
+            // Rounding up keeps the age conservative and makes the timeout strictly negative.
             let age = asked.and_then(|asked| i32::try_from(now.since(asked).as_millis() + 1).ok());
             Touch { session: SessionId(observer.0), timeout: -age.unwrap_or(i32::MAX) }
         })

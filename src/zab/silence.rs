@@ -1,27 +1,33 @@
-//! Measuring how long something has been silent, without counting pauses of the member that measures.
+//! Measures how long a peer or a disk has been silent, without counting pauses of the measuring process
+//! itself.
 //!
-//! A member that was stopped, swapped out or busy finds its deadlines expired when it resumes, while the messages of its
-//! peers are still unread. So the limit is divided into [`STRIKES`] parts, and each part has to be observed by a timeout
-//! of its own. A pause of any length counts as one part, and the member reads its input before the next one ends.
+//! A member that was stopped, swapped out or busy finds its deadlines expired when it resumes, while the
+//! messages from its peers are still unread. The limit is therefore divided into [`STRIKES`] intervals, and
+//! each timeout counts at most one of them. A pause of any length counts as one interval, and the member
+//! reads its input before the next interval ends.
 
 use crate::types::{Instant, mutant};
 use std::time::Duration;
 
+/// The number of intervals into which a limit is divided.
 const STRIKES: u32 = 4;
 
-/// A peer is never suspected before it has missed this many pings, whatever the two members' settings are.
+/// A peer must miss at least this many pings before it is considered silent, regardless of either member's
+/// settings.
 const MISSED_PINGS: u32 = 4;
 
-/// The limit for a peer with which pings are exchanged every `ping_interval`.
+/// The silence limit for a peer with which pings are exchanged every `ping_interval`.
 pub(super) fn peer_limit(configured: Duration, ping_interval: Duration) -> Duration {
     configured.max(ping_interval * MISSED_PINGS)
 }
 
+/// Measures the time since the last sign of life, in quarters of a limit.
 #[derive(Clone, Copy, Debug)]
 pub struct SilenceTimer {
     heard: Instant,
-    /// When the current part of the limit began.
+    /// When the current interval began.
     checked: Instant,
+    /// The number of intervals that have passed since the last sign of life.
     strikes: u32,
 }
 
@@ -42,7 +48,7 @@ impl SilenceTimer {
         self.checked + limit / STRIKES
     }
 
-    /// Counts the current part of `limit` if it has passed.
+    /// Counts the current interval as silent if it has ended.
     pub fn check(&mut self, limit: Duration, now: Instant) {
         if now < self.due(limit) {
             return;
@@ -52,7 +58,7 @@ impl SilenceTimer {
         self.checked = now;
     }
 
-    /// Whether the silence has lasted for `times` the limit.
+    /// Whether the silence has lasted `times` times as long as the limit.
     pub fn has_lasted(&self, times: u32) -> bool {
         self.strikes >= STRIKES * times
     }

@@ -1,70 +1,78 @@
-//! Values that all phases share.
-//!
-//! # Invariants
-//!
-//! * [`Promises`] holds proofs, not claims.
+//! Types that are shared by the election, the leader and the learner.
 
 use crate::disk::Durable;
 use crate::types::{ServerId, Zxid, mutant};
 use bytes::Bytes;
 
-/// Whom a member wants to lead, and why.
+/// A vote in a leader election: the candidate, and how recent its history is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Vote {
     /// The candidate.
     pub leader: ServerId,
-    /// Its last durable zxid.
+    /// The last zxid that the candidate has on disk.
     pub zxid: Zxid,
-    /// Its current epoch.
+    /// The candidate's `currentEpoch`.
     pub peer_epoch: i64,
-    /// The round in which it was voted for.
+    /// The election round in which the vote was cast.
     pub election_epoch: i64,
 }
 
-/// What this member holds durably: the licence for its votes and for its answers to a leader.
+/// The protocol state that this member has on disk. Its votes and acknowledgements are based on nothing else.
+///
+/// Each field is a [`Durable`], which is created by the disk layer, so a member cannot report state that it
+/// has not written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Promises {
-    /// The end of the log; zero if it is empty.
+    /// The last zxid in the log, or zero if the log is empty.
     pub last: Durable<Zxid>,
-    /// `currentEpoch`.
+    /// `currentEpoch`: the epoch of the last leader whose history this member has adopted (`f.a` in the
+    /// paper).
     pub current: Durable<u32>,
-    /// `acceptedEpoch`.
+    /// `acceptedEpoch`: the highest epoch that this member has accepted (`f.p` in the paper). The member
+    /// never again follows a leader with a lower epoch.
     pub accepted: Durable<u32>,
 }
 
 impl Promises {
-    /// Does it hold transactions of an ensemble, and never adopted an epoch? A disk that was emptied
-    /// looks so between a leader's snapshot and NEWLEADER: it holds everything that counts, but its claim
-    /// of epoch 0 loses to members that hold less of it. It neither votes nor counts before it has
-    /// adopted an epoch. No ensemble is left without a leader by that: before an epoch's first transaction
-    /// a quorum has adopted it. (What a standalone server wrote is of epoch 0.)
+    /// Whether this member has transactions from an ensemble but has never adopted an epoch.
+    ///
+    /// A member whose disk was wiped is in this state after it has installed a leader's snapshot and before
+    /// it has processed NEWLEADER. It has the whole committed history, but with a `currentEpoch` of 0 it
+    /// would lose an election against members that have less. It therefore neither votes nor counts towards a
+    /// quorum until it has adopted an epoch.
+    ///
+    /// This rule cannot leave an ensemble without a leader, because a quorum adopts each epoch before the
+    /// first transaction of that epoch is proposed. It does not apply to the data of a standalone server,
+    /// whose transactions are in epoch 0.
     pub fn is_unadopted(&self) -> bool {
         let last = *self.last.get();
         *self.current.get() == 0 && last.0 > 0 && last.epoch() > 0 && !mutant::on("unadopted-trusted")
     }
 }
 
-/// A transaction on its way, as bytes of the log (`Record::to_bytes`): encoded once, shared by
-/// the log and all links.
+/// A transaction in the encoding of the log (`Record::to_bytes`). It is encoded once, and the log and all
+/// links share the bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Proposal {
-    /// Its place.
+    /// The position of the transaction in the history.
     pub zxid: Zxid,
-    /// Header, body, digest.
+    /// The encoded header, body and digest.
     pub bytes: Bytes,
 }
 
-/// What the transaction log of a leader holds around the zxid that a learner ends with.
+/// The result of searching the transaction log on disk for a learner's last zxid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LogView {
-    /// The last transaction of this history at or before the one asked for: equal to it if the
-    /// history holds it, otherwise where the learner has to cut. `None`: the log begins later, and
-    /// whether the history holds it cannot be told. Reading on starts behind this one.
+    /// The last transaction in the log at or before the learner's zxid. The log is sent starting after this
+    /// transaction.
+    ///
+    /// If it differs from the learner's zxid, the learner has to truncate its log to this point. It is `None`
+    /// if the log begins after the learner's zxid, so that the two histories cannot be compared.
     pub floor: Option<Zxid>,
-    /// The first one behind it; `None` at the end of the log.
+    /// The first transaction after `floor`, or `None` at the end of the log.
     pub next: Option<Zxid>,
-    /// Is what follows small enough, against the newest snapshot (`snapshotSizeFactor`), to be sent
-    /// in its place?
+    /// Whether the rest of the log is small enough, relative to the newest snapshot (`snapshotSizeFactor`),
+    /// to be sent instead of a snapshot.
     pub affordable: bool,
 }
 
@@ -81,8 +89,8 @@ mod tests {
             Promises { last: Durable::new(last, &durable), current: epoch, accepted: epoch }.is_unadopted()
         };
         assert!(unadopted(Zxid::new(2, 5), 0));
-        assert!(!unadopted(Zxid::new(2, 5), 1), "a tail of a later epoch");
-        assert!(!unadopted(Zxid(5), 0), "a standalone server's");
+        assert!(!unadopted(Zxid::new(2, 5), 1), "the log merely ends in a later epoch than the adopted one");
+        assert!(!unadopted(Zxid(5), 0), "the data of a standalone server");
         assert!(!unadopted(Zxid::ZERO, 0) && !unadopted(Zxid(-1), 0));
     }
 }

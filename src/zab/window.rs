@@ -1,23 +1,28 @@
-//! Committed transactions of late: what a member that lags is sent instead of a snapshot
-//! (`ZKDatabase.committedLog`). Followers keep one, too: they may lead next.
+//! An in-memory window of the most recently committed transactions (ZooKeeper's `ZKDatabase.committedLog`).
+//!
+//! A learner that lags only slightly is synchronized from the window instead of with a snapshot. Followers
+//! keep a window too, because they may become the next leader.
 //!
 //! # Invariants
 //!
-//! * The transactions in it follow each other without a hole and end with the last committed one.
-//! * Bounded by number and by bytes; the oldest go first.
+//! * The transactions in the window are contiguous, and the last one is the last committed transaction.
+//! * The window is bounded both in number of transactions and in bytes. The oldest transactions are evicted
+//!   first.
 
 use super::types::Proposal;
 use crate::limits::WINDOW_BYTES;
 use crate::types::{Zxid, mutant};
 use std::collections::VecDeque;
 
-/// May `next` stand directly behind `last`? The next counter of the same epoch, or the first of a
-/// later epoch (counter 0 is NEWLEADER's and never logged).
+/// Whether `next` can come directly after `last` in a history.
+///
+/// It must have the next counter in the same epoch, or counter 1 in a later epoch. Counter 0 is reserved for
+/// NEWLEADER and never appears in a log.
 pub fn follows(last: Zxid, next: Zxid) -> bool {
     last.next() == Some(next) || (next.epoch() > last.epoch() && next.counter() == 1)
 }
 
-/// The last committed transactions.
+/// The most recently committed transactions.
 #[derive(Clone, Debug)]
 pub struct Window {
     limit: usize,
@@ -27,9 +32,11 @@ pub struct Window {
 }
 
 impl Window {
-    /// A window of at most `limit` transactions (`commitLogCount`) behind a history that ends with
-    /// `end`. `entries` are the last ones of that history, oldest first; what does not lead to
-    /// `end` without a hole is left out.
+    /// Creates a window of at most `limit` transactions (`commitLogCount`) for a history whose last zxid is
+    /// `end`.
+    ///
+    /// `entries` are the last transactions of that history, oldest first. Only those that lead up to `end`
+    /// without a gap are kept.
     pub fn new(limit: usize, end: Zxid, entries: Vec<Proposal>) -> Window {
         let mut window = Window { limit, entries: VecDeque::new(), bytes: 0, end: Zxid::ZERO };
         for entry in entries {
@@ -42,8 +49,8 @@ impl Window {
         window
     }
 
-    /// Adds the next committed transaction. Behind a hole the window starts anew, so that the
-    /// hole is never handed on.
+    /// Appends the next committed transaction. If there is a gap before it, the older transactions are
+    /// dropped, so that a learner is never sent a history with a gap.
     pub fn push(&mut self, entry: Proposal) {
         if !self.entries.is_empty() && !follows(self.end, entry.zxid) && !mutant::on("window-hole") {
             self.clear();
@@ -67,22 +74,22 @@ impl Window {
         self.end
     }
 
-    /// The first transaction in it; the last committed one if it holds none.
+    /// The first transaction in the window, or the last committed transaction if the window is empty.
     pub fn start(&self) -> Zxid {
         self.entries.front().map_or(self.end, |p| p.zxid)
     }
 
-    /// How many it holds at most.
+    /// The maximum number of transactions in the window.
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// Every transaction behind `zxid`.
+    /// The transactions after `zxid`, oldest first.
     pub fn after(&self, zxid: Zxid) -> impl Iterator<Item = &Proposal> {
         self.entries.range(self.entries.partition_point(|p| p.zxid <= zxid)..)
     }
 
-    /// The last transaction before `zxid` and the first one from it on.
+    /// Returns the last transaction before `zxid`, and the first one at or after it.
     pub fn around(&self, zxid: Zxid) -> (Option<Zxid>, Option<Zxid>) {
         let at = self.entries.partition_point(|p| p.zxid < zxid);
         let before = at.checked_sub(1).and_then(|i| self.entries.get(i));
@@ -121,9 +128,9 @@ mod tests {
         w.push(entry(1, 4));
         assert_eq!(zxids(&w, Zxid::ZERO), [Zxid::new(1, 4)]);
         w.push(entry(2, 1));
-        assert_eq!(w.start(), Zxid::new(1, 4), "a new epoch is no hole");
+        assert_eq!(w.start(), Zxid::new(1, 4), "a new epoch is not a gap");
         let w = Window::new(9, Zxid::new(1, 7), vec![entry(1, 1), entry(1, 2)]);
-        assert_eq!((w.start(), w.end()), (Zxid::new(1, 7), Zxid::new(1, 7)), "it does not lead to the end");
+        assert_eq!((w.start(), w.end()), (Zxid::new(1, 7), Zxid::new(1, 7)), "the entries do not reach the end of the history");
     }
 
     #[test]

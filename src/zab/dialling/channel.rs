@@ -1,16 +1,18 @@
 //! One member's side of its election connection to one peer.
 //!
-//! Two members share one connection, and the member with the larger id makes it, as in ZooKeeper's `QuorumCnxManager`.
-//! The member with the smaller id dials too, but only to ask for a call-back: it introduces itself and hangs up.
+//! Two members share one connection, which is opened by the member with the larger id, as in ZooKeeper's
+//! `QuorumCnxManager`. The member with the smaller id dials too, but only to ask for a call-back: it
+//! introduces itself and hangs up.
 //!
-//! A failed dial is repeated a few times, with a pause that doubles, for as long as a notification is waiting. After that
-//! the channel is idle until the election repeats its notification.
+//! While a notification is waiting to be sent, a failed dial is retried a few times with exponential backoff.
+//! After that the channel is idle until the election resends its notification.
 //!
 //! # Invariants
 //!
-//! * A peer that makes contact never waits for a pause, or for an attempt that began while it was down. A peer with the
-//!   smaller id depends on the call-back, and would meanwhile hold its election without this member's vote.
-//! * Only the newest notification is sent. One that is replaced before it leaves is never sent.
+//! * A request for a call-back is never delayed by the backoff, or by an attempt that began while the peer
+//!   was down. A peer with the smaller id depends on the call-back, and would otherwise run its election
+//!   without this member's vote.
+//! * Only the newest notification is sent. A notification that is replaced while it is queued is dropped.
 
 use crate::limits::ELECTION_REDIALS;
 use crate::peer::PeerState;
@@ -23,7 +25,8 @@ use std::time::Duration;
 pub enum DialStep {
     /// Cancel any attempts in flight, start a new one, and poll again.
     Connect,
-    /// Start a second attempt beside the one in flight, and poll again. The first outcome of either counts.
+    /// Start a second attempt in parallel with the one in flight, and poll again. The first result of either
+    /// attempt counts.
     ConnectAlso,
     /// Poll again after the next event, or at this time.
     Wait(Option<Instant>),
@@ -31,24 +34,26 @@ pub enum DialStep {
     Idle,
 }
 
-/// What becomes of a connection that the peer has made.
+/// What the driver does with a connection that the peer has opened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Incoming {
     /// Use it, and report [`Channel::connected`].
     Keep,
-    /// Close it, and also the connection in use: the peer would not ask if that one still worked.
+    /// The peer is asking for a call-back. Close this connection and also the one in use, because the peer
+    /// would not ask if that one still worked.
     CallBack,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Connection {
     Down,
-    /// Nothing has been sent over it yet.
+    /// Connected, but nothing has been sent yet.
     Fresh,
     InUse,
 }
 
-/// The progress of a series of dials. `redials` counts the dials of the series that have failed before this one.
+/// The progress of a series of dials. `redials` is the number of dials in the series that failed before the
+/// current one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Dial {
     Idle,
@@ -74,15 +79,17 @@ enum Dial {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Request {
     None,
+    /// The peer has asked, and no attempt has been started in response yet.
     New,
-    /// A second attempt was started for it.
+    /// The peer has asked, and a second attempt has been started in response.
     Attempted,
 }
 
-/// Decides when to dial a peer, and holds the messages that wait for the connection.
+/// Decides when to dial a peer, and holds the messages that are waiting for the connection.
 ///
-/// After every call that reports an event, the driver sends what [`Channel::next_frame`] returns, and calls
-/// [`Channel::poll`] if the channel [is dialling](Channel::is_dialling) or was so before.
+/// After each call that reports an event, the driver sends whatever [`Channel::next_frame`] returns. It then
+/// calls [`Channel::poll`] if the channel [is dialling](Channel::is_dialling), or was dialling before the
+/// event.
 #[derive(Debug)]
 pub struct Channel {
     has_larger_id: bool,
@@ -97,7 +104,7 @@ pub struct Channel {
 }
 
 impl Channel {
-    /// `first_pause` follows the first failed dial of a series.
+    /// Creates an idle channel. `first_pause` is the backoff after the first failed dial of a series.
     pub fn new(me: ServerId, peer: ServerId, first_pause: Duration) -> Channel {
         Channel {
             has_larger_id: me > peer,
@@ -110,7 +117,8 @@ impl Channel {
         }
     }
 
-    /// Whether a connection that this member has made is used. Otherwise it is closed after the greeting.
+    /// Whether a connection that this member opens is kept. If not, it only asks for a call-back and is
+    /// closed after the greeting.
     pub fn keeps_dialled(&self) -> bool {
         self.has_larger_id
     }
@@ -119,17 +127,19 @@ impl Channel {
         self.dial != Dial::Idle
     }
 
-    /// Queues an encoded notification that announces `state`. It does not shorten a pause.
+    /// Queues an encoded notification that announces `state`, replacing any unsent one. This does not shorten
+    /// a backoff.
     pub fn post(&mut self, frame: Bytes, state: PeerState) {
         self.unsent = Some((frame, state));
         self.dial_if_needed();
     }
 
-    /// Queues an encoded heartbeat, which replaces no notification.
+    /// Queues an encoded heartbeat. It does not replace a queued notification.
     pub fn post_heartbeat(&mut self, frame: Bytes) {
         self.heartbeat = Some(frame);
-        // Each request for a call-back closes the connection in use. On a slow network, several requests a second would
-        // close every new connection before it carried anything.
+        // The member with the smaller id does not dial for a heartbeat. Each of its requests for a call-back
+        // closes the connection in use, so on a slow network several requests per second would close every
+        // new connection before it carried anything.
         if self.has_larger_id {
             self.dial_if_needed();
         }
@@ -149,8 +159,9 @@ impl Channel {
         let is_fresh = std::mem::replace(&mut self.connection, Connection::InUse) == Connection::Fresh;
         match self.unsent.take() {
             Some((frame, state)) => {
-                // A vote may be lost with its connection, so it is repeated on the next one. The answer of a leader or
-                // a follower is not: it may be untrue by then, and the peer asks again.
+                // A vote may be lost when its connection breaks, so it is resent on the next connection. The
+                // reply of a leader or follower is not resent, because it may be out of date by then, and the
+                // peer will ask again.
                 self.last_vote = (state == PeerState::Looking).then(|| frame.clone());
                 Some(frame)
             }
@@ -158,7 +169,7 @@ impl Channel {
         }
     }
 
-    /// The peer has connected and introduced itself.
+    /// Reports that the peer has connected and introduced itself.
     pub fn incoming(&mut self) -> Incoming {
         if !self.has_larger_id {
             return Incoming::Keep;
@@ -176,29 +187,30 @@ impl Channel {
         Incoming::CallBack
     }
 
-    /// A connection is in use from now on, in place of any earlier one.
+    /// Reports that a new connection is in use, replacing any earlier one.
     pub fn connected(&mut self) {
         self.connection = Connection::Fresh;
-        // A greeting is not cancelled, so its outcome is still to come.
+        // A greeting in progress is not cancelled, so the driver will still report its outcome.
         if !matches!(self.dial, Dial::Greeting { .. }) {
             self.dial = Dial::Idle;
         }
     }
 
-    /// The connection in use has ended. The next message dials again.
+    /// Reports that the connection in use has closed. The next queued message triggers a new dial.
     pub fn disconnected(&mut self) {
         self.connection = Connection::Down;
     }
 
-    /// An attempt has made a TCP connection. Returns true if the driver is to greet the peer over it and report the
-    /// outcome, and false if the connection is no longer needed.
+    /// Reports that an attempt has opened a TCP connection. Returns `true` if the driver should greet the
+    /// peer on it and report the outcome, and `false` if the connection is no longer needed.
     pub fn reached(&mut self) -> bool {
         let Dial::Connecting { redials, request } = self.dial else { return false };
         self.dial = Dial::Greeting { redials, request };
         true
     }
 
-    /// The greeting has succeeded. If the connection is kept, [`Channel::connected`] is reported first.
+    /// Reports that the greeting has succeeded. If the driver keeps the connection, it calls
+    /// [`Channel::connected`] first.
     pub fn greeted(&mut self) {
         let Dial::Greeting { request, .. } = self.dial else { return };
         // A request that arrived meanwhile may have closed the very connection that this dial made.
@@ -206,8 +218,8 @@ impl Channel {
         self.dial = if is_awaited { Dial::Due } else { Dial::Idle };
     }
 
-    /// An attempt or the greeting has failed. Returns true if the election is to be told that the peer is unreachable,
-    /// and false if the attempt was no longer needed.
+    /// Reports that an attempt or the greeting has failed. Returns `true` if the election should be notified
+    /// that the peer is unreachable, and `false` if the attempt was no longer needed.
     pub fn failed(&mut self, now: Instant) -> bool {
         let (Dial::Connecting { redials, request } | Dial::Greeting { redials, request }) = self.dial else {
             return false;
@@ -215,6 +227,7 @@ impl Channel {
         self.dial = if self.connection != Connection::Down {
             Dial::Idle
         } else if request != Request::None {
+            // The peer has asked for a call-back in the meantime, so it is up. Retry without a backoff.
             Dial::Due
         } else {
             Dial::Pausing { redials, until: now + self.first_pause * (1 << redials) }
@@ -222,13 +235,14 @@ impl Channel {
         true
     }
 
+    /// Returns what the driver has to do next.
     pub fn poll(&mut self, now: Instant) -> DialStep {
         match self.dial {
             Dial::Due => self.connect(0),
             Dial::Connecting { redials, request: Request::New } => {
-                // If the peer's machine was off, the first attempt is waiting to retransmit its SYN. The second runs
-                // beside it and not instead of it, because on a slow network repeated requests would otherwise cancel
-                // every attempt.
+                // If the peer's machine was off, the first attempt is waiting to retransmit its SYN, so a
+                // second attempt is started. The first one is kept, because on a slow network repeated
+                // requests would otherwise cancel every attempt.
                 self.dial = Dial::Connecting { redials, request: Request::Attempted };
                 DialStep::ConnectAlso
             }
@@ -256,7 +270,7 @@ mod tests {
 
     const START: Instant = Instant(0);
 
-    /// Member `me` has a vote for member 2, and has begun to dial.
+    /// Returns the channel of member `me`, which has a vote to send to member 2 and has begun to dial.
     fn dialling(me: i64) -> Channel {
         let mut channel = Channel::new(ServerId(me), ServerId(2), Duration::from_millis(50));
         channel.post(Bytes::from("vote"), PeerState::Looking);

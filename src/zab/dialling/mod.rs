@@ -1,12 +1,13 @@
-//! Decides when members connect to each other. The network layer and the simulator both carry these decisions out.
+//! Decides when members connect to each other. Both the network layer and the simulator act on these
+//! decisions.
 //!
 //! | type | decides |
 //! |---|---|
-//! | [`Channel`] | for one peer's election connection: who dials, when to dial again, and what is sent next |
-//! | [`AddressRace`] | within one dial of either port: which address is tried when, and when to give up |
+//! | [`Channel`] | for the election connection to one peer: which side dials, when to retry, and what to send next |
+//! | [`AddressRace`] | within one dial to the election or quorum port: when to try each address, and when to give up |
 //!
-//! Neither type does I/O or reads a clock. The driver reports what has happened, and then calls `poll` to learn what to
-//! do next.
+//! Neither type does I/O or reads a clock. The driver reports what has happened, and then calls `poll` to
+//! learn what to do next.
 
 mod channel;
 mod race;

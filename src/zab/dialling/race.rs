@@ -1,17 +1,18 @@
-//! One dial of a member that may have several addresses.
+//! Schedules the connection attempts for one dial to a member that may have several addresses.
 //!
-//! An address can be silent, for example because a firewall drops its packets. An attempt at such an address neither
-//! succeeds nor fails before the dial's time limit, so nothing may wait for it: each address has its own schedule of
-//! attempts, and the first connection wins.
+//! An address can be silent, for example because a firewall drops its packets. An attempt on such an address
+//! neither succeeds nor fails before the dial times out, so it must not hold up the other addresses. Each
+//! address therefore has its own schedule of attempts, and the first connection wins.
 
 use crate::limits::{ADDRESS_HEAD_START_MS, AFTER_REFUSAL_MS, LINK_DIAL_FIRST_MS, LINK_DIALS};
 use crate::types::{Instant, mutant};
 use std::time::Duration;
 
-/// The pauses after failed attempts to reach a leader, given `leaderConnectDelayDuringRetryMs`.
+/// Returns the pauses between failed attempts to reach a leader. `configured` is
+/// `leaderConnectDelayDuringRetryMs`.
 ///
-/// A leader may open its port a moment after a learner has elected it, so the first pauses are short. They are followed
-/// by as many pauses of the configured length as ZooKeeper makes.
+/// A leader may open its port a moment after a learner has elected it, so the first pauses are short. They
+/// are followed by the same number of pauses of the configured length that ZooKeeper uses.
 pub fn leader_pauses(configured: Duration) -> Vec<Duration> {
     let quick =
         (0..).map(|n| Duration::from_millis(LINK_DIAL_FIRST_MS << n)).take_while(|pause| *pause < configured);
@@ -21,7 +22,7 @@ pub fn leader_pauses(configured: Duration) -> Vec<Duration> {
 /// What the driver of an [`AddressRace`] does next.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RaceStep<T> {
-    /// Start an attempt at this target, beside those in flight, and poll again.
+    /// Start an attempt on this target, in parallel with those in flight, and poll again.
     Try(T),
     /// Poll again when an attempt has failed, or at this time.
     Wait(Instant),
@@ -45,7 +46,8 @@ struct Runner<T> {
 
 /// The schedule of one dial. A target `T` is an address, or a name that has yet to be resolved.
 ///
-/// Success is not reported to the race: the driver uses the first connection, and drops the race with its other attempts.
+/// Success is not reported to the race. The driver uses the first connection, and drops the race together
+/// with its other attempts.
 #[derive(Debug)]
 pub struct AddressRace<T> {
     runners: Vec<Runner<T>>,
@@ -54,13 +56,13 @@ pub struct AddressRace<T> {
 }
 
 impl<T: Clone + PartialEq> AddressRace<T> {
-    /// A race without targets. A target that fails is tried again after each of `pauses`.
+    /// Creates a race without targets. A target that fails is retried once after each of `pauses`.
     pub fn new(deadline: Instant, pauses: Vec<Duration>) -> AddressRace<T> {
         AddressRace { runners: Vec::new(), pauses, deadline }
     }
 
-    /// Adds targets in the order of preference. Each has a head start over the next, which avoids a second connection
-    /// if the first target works.
+    /// Adds targets in order of preference. Each gets a head start over the next, which avoids a second
+    /// connection if the first target works.
     pub fn add(&mut self, targets: impl IntoIterator<Item = T>, now: Instant) {
         let mut due = now;
         for target in targets {
@@ -77,7 +79,8 @@ impl<T: Clone + PartialEq> AddressRace<T> {
         self.add(addresses, now);
     }
 
-    /// An attempt has failed. It was `refused` if the host answered that nothing listens on the port.
+    /// Reports that an attempt has failed. `refused` is true if the host answered that nothing is listening
+    /// on the port.
     pub fn failed(&mut self, target: &T, refused: bool, now: Instant) {
         let Some(position) = self.position(target) else { return };
         let runner = &mut self.runners[position];
@@ -87,12 +90,14 @@ impl<T: Clone + PartialEq> AddressRace<T> {
             return;
         }
         self.runners.remove(position);
-        // The member is most likely down, and a silent address must not delay that news until the deadline.
+        // The member is most likely down. Shorten the deadline, so that a silent address does not delay
+        // reporting that.
         if refused {
             self.deadline = self.deadline.min(now + Duration::from_millis(AFTER_REFUSAL_MS));
         }
     }
 
+    /// Returns what the driver has to do next.
     pub fn poll(&mut self, now: Instant) -> RaceStep<T> {
         if self.runners.is_empty() || now >= self.deadline {
             return RaceStep::GiveUp;

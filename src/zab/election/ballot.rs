@@ -1,18 +1,14 @@
-//! Votes heard, and when two of them are the same (`Vote.equals`).
+//! Stores received votes, and defines how votes are ranked and when two of them are equal.
 //!
-//! # Invariants
-//!
-//! * Votes of members that look are the same only if all of it is: candidate, zxid, round, epoch.
-//! * Votes of members with a role are the same if candidate and epoch are: zxid and round differ
-//!   by when each of them joined. From members so old that they rewrite no epoch only the
-//!   candidate is compared.
+//! The ranking is ZooKeeper's `FastLeaderElection.totalOrderPredicate`, and the equality is its
+//! `Vote.equals`.
 
 use super::Vote;
 use crate::peer::{Notification, PeerState};
 use crate::types::{ServerId, Zxid, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Whom a vote names, and its claim to lead.
+/// The member that a vote is for, and how recent its history is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Candidate {
     pub leader: ServerId,
@@ -25,11 +21,15 @@ impl Candidate {
         Candidate { leader: note.leader, zxid: note.zxid, epoch: note.peer_epoch }
     }
 
-    /// The greater claim: epoch, then zxid, then number.
+    /// Whether this candidate ranks higher than `other`.
     pub fn beats(&self, other: &Candidate) -> bool {
         if mutant::on("vote-by-number") {
             return self.leader > other.leader;
         }
+        // The ZAB paper picks the new leader's history by the highest `f.a` (`currentEpoch`) and then by the
+        // highest zxid. Ranking candidates in the same order elects a member that already has that history.
+        // The epoch comes first because a longer log from an older epoch may end with proposals that a later
+        // leader discarded. The server id only breaks ties.
         (self.epoch, self.zxid, self.leader) > (other.epoch, other.zxid, other.leader)
     }
 
@@ -38,12 +38,13 @@ impl Candidate {
     }
 }
 
-/// A vote as it was heard.
+/// A vote, together with the state of its sender.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Heard {
     pub vote: Vote,
     pub state: PeerState,
-    /// The notification carried its format's number: its epoch is the established leader's.
+    /// Whether the notification had the format of ZooKeeper 3.5 or later. If the sender is settled,
+    /// `peer_epoch` is then known to be the epoch of the established leader.
     pub versioned: bool,
 }
 
@@ -57,16 +58,21 @@ impl Heard {
         Heard { vote, state: PeerState::Looking, versioned: false }
     }
 
+    /// Whether two votes support the same leader.
     fn same(&self, other: &Heard) -> bool {
+        // If either sender is LOOKING, the candidate, zxid, round and epoch must all match.
         if self.state == PeerState::Looking || other.state == PeerState::Looking {
             return self.vote == other.vote;
         }
+        // Settled members may have joined the same leader at different times, so their zxids and rounds can
+        // differ. Old servers do not update the epoch in their vote, so it is not compared between an old and
+        // a new format.
         self.vote.leader == other.vote.leader
             && (self.versioned != other.versioned || self.vote.peer_epoch == other.vote.peer_epoch)
     }
 }
 
-/// The last vote of each member.
+/// The latest vote of each member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Ballot(BTreeMap<ServerId, Heard>);
 
@@ -79,12 +85,12 @@ impl Ballot {
         self.0.clear();
     }
 
-    /// Who votes the same.
+    /// The members whose vote equals `heard`.
     pub fn agreeing(&self, heard: &Heard) -> BTreeSet<ServerId> {
         self.0.iter().filter(|(_, other)| heard.same(other)).map(|(&id, _)| id).collect()
     }
 
-    /// Does this member say by itself that it leads?
+    /// Whether member `id` has itself reported that it is LEADING.
     pub fn leads(&self, id: ServerId) -> bool {
         self.0.get(&id).is_some_and(|heard| heard.state == PeerState::Leading)
     }

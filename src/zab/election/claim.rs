@@ -1,8 +1,10 @@
-//! What a member claims in an election, and how that is encoded in ZooKeeper's notifications.
+//! The vote with which a member enters an election, and how an abstention is encoded in ZooKeeper's
+//! notifications.
 //!
-//! ZooKeeper ignores the vote of a looking member whose zxid is -1. Oxkeeper uses that value to abstain, and uses the
-//! epoch next to it to say why: 0 for a member without data, anything else for a member with data that it cannot
-//! vouch for. A ZooKeeper server that starts empty with `db.autocreate=false` sends the former.
+//! ZooKeeper ignores the vote of a LOOKING member whose zxid is -1. Oxkeeper uses that zxid to abstain, and
+//! uses the epoch field to give the reason. Epoch 0 means that the member has no data, and any other epoch
+//! means that it has data that it cannot trust. A ZooKeeper server that starts empty with
+//! `db.autocreate=false` also sends zxid -1 with epoch 0.
 
 use super::ballot::Candidate;
 use crate::peer::Notification;
@@ -15,18 +17,19 @@ pub(super) const ABSTAINS: Zxid = Zxid(-1);
 /// The vote with which a member enters a round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Claim {
-    /// It votes for itself, with what is durable on its disk.
+    /// The member votes for itself, with the history that it has on disk.
     Own,
-    /// It votes for this candidate, or for a better one.
+    /// The member votes for this candidate until it hears of a better one.
     For(Vote),
-    /// It abstains, and has no data.
+    /// The member abstains because it has no data.
     Empty,
-    /// It abstains, but its files may hold transactions that no other member has.
+    /// The member abstains, but its files may hold transactions that no other member has.
     Withheld,
 }
 
 impl Claim {
-    /// What a notification reveals about the data in the ensemble. Never [`Claim::Own`].
+    /// Returns what a notification reveals about the data in the ensemble. The result is never
+    /// [`ElectionClaim::Own`].
     pub fn of(note: &Notification) -> Claim {
         match (note.zxid, note.peer_epoch) {
             (ABSTAINS | Zxid::ZERO, 0) => Claim::Empty,
@@ -35,6 +38,7 @@ impl Claim {
         }
     }
 
+    /// The candidate that member `me` names in its first notification.
     pub(super) fn candidate(self, me: ServerId, promises: &Promises) -> Candidate {
         let current = i64::from(*promises.current.get());
         match self {
@@ -42,6 +46,7 @@ impl Claim {
             Claim::For(vote) => Candidate { leader: vote.leader, zxid: vote.zxid, epoch: vote.peer_epoch },
             Claim::Empty => Candidate { leader: me, zxid: ABSTAINS, epoch: 0 },
             Claim::Withheld => {
+                // Epoch 0 would be read as `Empty`, so it is replaced with -1.
                 Candidate { leader: me, zxid: ABSTAINS, epoch: if current == 0 { -1 } else { current } }
             }
         }

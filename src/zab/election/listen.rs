@@ -1,15 +1,13 @@
-//! What a member answers to the words of others (`WorkerReceiver`).
+//! Decides which notifications get a reply (ZooKeeper's `FastLeaderElection.Messenger.WorkerReceiver`).
 //!
 //! # Invariants
 //!
-//! * A member with a role answers each looking voter; a looking one those of earlier rounds, and
-//!   those of its round with a worse vote. The latter Java leaves to the next repetition, which
-//!   costs 200 ms of each fail-over in which followers notice the fall one after the other. Of two
-//!   members only one has the worse vote: nobody is answered twice for the same words.
-//! * A sender without a vote is answered and never counted; the same words of it are answered
-//!   once an interval, so that two members that do not know each other end their talk.
-//! * A configuration is taken only while looking, and only a newer one.
-//! * Nobody is told of a role that is over.
+//! * Replies must not trigger each other endlessly. Each rule for replying either applies to only one of the
+//!   two members, or is rate-limited.
+//! * A non-voter is answered, but its vote is never counted.
+//! * A configuration from a notification is adopted only in the LOOKING state, and only if it is newer than
+//!   the active one.
+//! * A member never reports a role that it has given up.
 
 use super::ballot::Candidate;
 use super::claim::ABSTAINS;
@@ -21,19 +19,24 @@ use crate::types::{Instant, ServerId, mutant};
 use crate::zab::Vote;
 
 impl Election {
-    /// A voter's word.
+    /// Handles a notification from a voter.
     pub(super) fn hear(&mut self, from: ServerId, note: &Notification, now: Instant) {
         let theirs_looks = note.state == PeerState::Looking;
         match &mut self.state {
+            // Keep the vote until this member starts its own round.
             State::Idle(heard) if theirs_looks => drop(heard.insert(from, (note.clone(), now))),
             State::Idle(_) => {}
             State::Looking(round) => {
                 let theirs = (note.election_epoch, Candidate::of(note));
+                // A sender in an earlier round needs a reply to learn the current round.
                 let behind = theirs.0 < self.clock;
-                // Whoever looks later than others was sent their votes when it did not listen yet.
+                // A sender with a worse vote in this round has probably missed this member's notification,
+                // because it started its election later. ZooKeeper leaves that to the next resend, which adds
+                // 200 ms to every failover in which the followers notice the loss at different times. Only
+                // one of two members can have the worse vote, so this cannot cause a loop.
                 let missed = theirs.0 == self.clock && round.proposed.beats(&theirs.1);
-                // An empty member waits to hear from every voter. It is answered once for each of its rounds,
-                // because two empty members would otherwise answer each other for ever.
+                // A member without data waits to hear from every voter. It is answered only once for each of
+                // its rounds, because two such members would otherwise answer each other forever.
                 let asks = (note.zxid, note.peer_epoch) == (ABSTAINS, 0)
                     && round.answered_empty.insert(from, theirs.0) != Some(theirs.0);
                 if theirs_looks && (behind || missed || asks) {
@@ -44,6 +47,7 @@ impl Election {
             }
             State::Settled { state, vote } => {
                 let (state, vote) = (*state, *vote);
+                // Report the existing leader, so that the sender can join it.
                 if theirs_looks && !mutant::on("settled-silent") {
                     self.tell(from, state, vote);
                 }
@@ -51,10 +55,12 @@ impl Election {
         }
     }
 
-    /// The word of an observer, or of a server that no configuration lists with a vote.
+    /// Replies to an observer, or to a server that is not a voter in any known configuration.
     pub(super) fn answer_stranger(&mut self, from: ServerId, note: &Notification, now: Instant) {
         let word = (Candidate::of(note), note.election_epoch);
         let answered = self.strangers.get(&from);
+        // Answer the same vote only once per interval. Two members that are missing from each other's
+        // configuration would otherwise exchange replies forever.
         if answered.is_some_and(|&(candidate, round, at)| {
             (candidate, round) == word && now.since(at) < self.config.min_interval
         }) {
@@ -62,7 +68,7 @@ impl Election {
         }
         let (state, vote) = match &self.state {
             State::Idle(_) => return,
-            // Whom this member wants now helps more than whom it had before it looked.
+            // The current vote is more useful to the sender than the leader from before this election.
             State::Looking(round) => (PeerState::Looking, round.proposed.vote(self.clock)),
             State::Settled { state, vote } => (*state, Vote { election_epoch: self.clock, ..*vote }),
         };
@@ -73,16 +79,17 @@ impl Election {
         self.tell(from, state, vote);
     }
 
-    /// A newer configuration, if the notification carries one that is worth a new round.
+    /// Returns the configuration in a notification, if this member should activate it and start a new round.
     pub(super) fn newer_config(&self, note: &Notification) -> Option<Ensemble> {
         if !self.config.reconfig || !matches!(self.state, State::Looking(_)) {
             return None;
         }
         let text = note.config.as_deref()?;
+        // In the usual case both members have the same configuration, and parsing can be skipped.
         if text == &**self.quorums.active().text() {
             return None;
         }
-        // What cannot be read is no reason to ignore the vote beside it.
+        // If the configuration cannot be parsed, the vote in the same notification is still processed.
         let theirs = Ensemble::parse(text, self.config.multi_address).ok()?;
         let newer = i64::try_from(theirs.version).is_ok_and(|v| v > self.quorums.active().version());
         newer.then_some(theirs)

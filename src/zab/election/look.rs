@@ -1,11 +1,15 @@
-//! A round of a member that looks for a leader (`lookForLeader`).
+//! Counts the votes of one election round and decides when it ends (ZooKeeper's
+//! `FastLeaderElection.lookForLeader`).
+//!
+//! A round can end in two ways. Either a quorum of members in this round votes for the same candidate, or a
+//! quorum reports a leader that has already been elected.
 //!
 //! # Invariants
 //!
-//! * The round number only grows while the member looks, until it joins a leader that others
-//!   already have.
-//! * Votes of looking members of other rounds are never counted.
-//! * Within a round the proposed vote only gets better.
+//! * The round number never decreases, except when the member joins an existing leader and takes over its
+//!   round.
+//! * Votes of LOOKING members count only in the round in which they were cast.
+//! * Within a round, this member changes its vote only to a better candidate.
 
 use super::ballot::{Ballot, Candidate, Heard};
 use super::claim::ABSTAINS;
@@ -16,23 +20,23 @@ use crate::zab::Promises;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// One round.
+/// The state of one election round.
 #[derive(Clone, Debug)]
 pub(super) struct Round {
     /// The vote with which this member entered the round.
     initial: Candidate,
-    /// The best vote so far.
+    /// This member's current vote, which is the best candidate that it has seen in this round.
     pub proposed: Candidate,
-    /// Votes of this round (`recvset`).
+    /// The votes cast in this round (ZooKeeper's `recvset`).
     votes: Ballot,
-    /// Votes of members with a role, of whatever round (`outofelection`).
+    /// The votes of leaders and followers, from any round (ZooKeeper's `outofelection`).
     settled: Ballot,
-    /// Silence after which notifications are repeated.
+    /// How long to wait without receiving a notification before resending the vote.
     pub interval: Duration,
     pub repeat_at: Instant,
-    /// A quorum agrees: when the election ends unless something better comes.
+    /// When the election ends unless a better vote arrives. This is set once a quorum agrees.
     pub finalize_at: Option<Instant>,
-    /// Empty voters that were sent this member's vote, each with the round in which it asked.
+    /// The voters without data that have been sent a reply, each with the round in which it asked.
     pub answered_empty: BTreeMap<ServerId, i64>,
 }
 
@@ -56,20 +60,23 @@ impl Round {
 }
 
 impl Election {
-    /// The vote for oneself; for nobody without a vote.
+    /// The candidate with which this member enters a round. A non-voter names `ServerId::NOBODY` instead of
+    /// itself.
     pub(super) fn initial(&self, claim: Claim, promises: &Promises) -> Candidate {
         let voter = self.quorums.active().votes(self.config.me);
         let leader = if voter { self.config.me } else { ServerId::NOBODY };
+        // As in ZooKeeper, an observer reports the lowest possible history, so every real candidate beats it.
         if self.observes() {
             return Candidate { leader, zxid: Zxid(i64::MIN), epoch: i64::MIN };
         }
         claim.candidate(leader, promises)
     }
 
-    /// A voter's word on a voter, while this member looks.
+    /// Counts a voter's notification while this member is LOOKING.
     pub(super) fn count(&mut self, from: ServerId, note: &Notification, now: Instant) {
         let State::Looking(round) = &mut self.state else { return };
         round.repeat_at = now + round.interval;
+        // Only a voter can be elected.
         if !self.quorums.votes(note.leader) {
             return;
         }
@@ -80,8 +87,12 @@ impl Election {
         }
     }
 
+    /// Counts the vote of another LOOKING member.
     fn count_looking(&mut self, from: ServerId, note: &Notification, now: Instant) {
         let State::Looking(round) = &mut self.state else { return };
+        // An abstention supports no candidate. A member that abstains does not take over other votes either:
+        // it may have lost transactions that it once acknowledged, so it could help to elect a leader that
+        // lacks them.
         if round.abstains() || note.zxid == ABSTAINS {
             return;
         }
@@ -90,10 +101,15 @@ impl Election {
         let better = may_lead && candidate.beats(&round.proposed);
         let newer = note.election_epoch > self.clock;
         if note.election_epoch < self.clock || (newer && !better && round.finalize_at.is_some()) {
-            // A quorum that agrees is not broken up by a later round without a better vote.
+            // A vote from an earlier round is out of date. A vote from a later round normally restarts the
+            // count, but it is not allowed to break up a quorum that already agrees unless its candidate is
+            // better.
             return;
         }
         if newer {
+            // Join the later round. The votes of the old round no longer count, so the sender's candidate is
+            // compared with this member's initial vote, and not with a vote that it took over in the old
+            // round.
             self.clock = note.election_epoch;
             round.votes.clear();
             let beaten = may_lead && candidate.beats(&round.initial);
@@ -102,6 +118,8 @@ impl Election {
             round.proposed = candidate;
         }
         round.votes.put(from, Heard::looking(candidate.vote(self.clock)));
+        // This member's round or vote has changed. Any quorum for its previous vote is void, and all voters
+        // need the new one.
         if newer || better {
             round.finalize_at = None;
             self.tell_all();
@@ -109,8 +127,8 @@ impl Election {
         self.conclude(now);
     }
 
-    /// The word of a member that leads or follows: enough of them, the leader among them, and
-    /// there is nothing to elect.
+    /// Counts the notification of a leader or follower. If a quorum reports the same leader, and that leader
+    /// confirms it, this member joins it without further voting.
     fn count_settled(&mut self, from: ServerId, note: &Notification) {
         let State::Looking(round) = &mut self.state else { return };
         if mutant::on("settled-unheard") {
@@ -119,17 +137,21 @@ impl Election {
         let heard = Heard::of(note);
         round.settled.put(from, heard);
         if note.election_epoch == self.clock {
-            // Within the round even a looking member's vote for the same leader supports it. As
-            // in Java, votes with a role compare by candidate alone here.
+            // The sender finished its election in this member's current round, so members that are still
+            // LOOKING and cast the same vote count towards its quorum too. As in ZooKeeper, the votes of
+            // settled members are compared only by candidate here. Clearing `versioned` has that effect.
             round.votes.put(from, Heard { versioned: false, ..heard });
             if self.supported(|r| &r.votes, note, &heard) {
                 return self.elect(Candidate::of(note), note.election_epoch);
             }
         }
+        // Otherwise, look for a quorum among the settled members alone, whichever round each of them finished
+        // in.
         if self.supported(|r| &r.settled, note, &heard) {
             return self.elect(Candidate::of(note), note.election_epoch);
         }
-        // A leader with a better claim exists: the end is put off until this round is heard again.
+        // The sender has a leader that ranks above this member's candidate, so do not finish with that
+        // candidate yet. The wait starts again with the next vote of this round or the next resend.
         if let State::Looking(round) = &mut self.state
             && Candidate::of(note).beats(&round.proposed)
             && self.quorums.active().weight(note.leader) > 0
@@ -138,12 +160,16 @@ impl Election {
         }
     }
 
+    /// Whether, in the set of votes selected by `ballot`, a quorum supports the leader named in `note` and
+    /// that leader confirms its role.
     fn supported(&self, ballot: fn(&Round) -> &Ballot, note: &Notification, heard: &Heard) -> bool {
         let State::Looking(round) = &self.state else { return false };
         let ballot = ballot(round);
-        // A leader that crashed is still reported by those who have not noticed. This member
-        // itself leads only in the round in which it was elected, and not with a database that has
-        // come in doubt since then: those who follow it notice that it is gone.
+        // A leader that has crashed is still reported by followers that have not noticed yet, so the leader
+        // itself must report LEADING (ZooKeeper's `checkLeader`).
+        //
+        // If the reported leader is this member, it accepts the role only if it was elected in the current
+        // round and still trusts its database. Otherwise the followers will notice that their leader is gone.
         let trusted = !round.abstains() || mutant::on("doubtful-leads");
         let says_so = match note.leader == self.config.me {
             true => trusted && self.clock == note.election_epoch,
@@ -152,7 +178,7 @@ impl Election {
         says_so && self.quorums.holds(&ballot.agreeing(heard))
     }
 
-    /// Tells every voter the proposed vote, this member included.
+    /// Sends this member's current vote to all other voters, and counts it locally.
     pub(super) fn tell_all(&mut self) {
         let State::Looking(round) = &mut self.state else { return };
         let proposed = round.proposed;
@@ -173,18 +199,22 @@ impl Election {
         }
     }
 
-    /// Does a quorum of this round propose the same? Then the election ends after a wait for
-    /// something better; at once when nobody is left to wait for.
+    /// Checks whether a quorum has cast the same vote as this member in this round. If so, ends the election,
+    /// either at once or after a wait for better votes.
     pub(super) fn conclude(&mut self, now: Instant) {
         let State::Looking(round) = &self.state else { return };
         if round.abstains() {
-            // It joins a leader that others have, whatever they say of it.
+            // A member that abstains can only join an existing leader. See `count_settled`.
             return;
         }
         let agreeing = round.votes.agreeing(&Heard::looking(round.proposed.vote(self.clock)));
         if !self.quorums.holds(&agreeing) {
             return;
         }
+        // The quorum's candidate has the most recent history within that quorum, which is enough for safety.
+        // The wait gives a better candidate's vote time to arrive, so that the members do not finish with
+        // different leaders. It is skipped if every other voter already agrees or has just become
+        // unreachable, as the old leader has in a typical failover.
         let voters = self.quorums.voters();
         let mut others = voters.iter().filter(|id| !agreeing.contains(id));
         if others.all(|&id| self.recently_lost(id, now)) {
@@ -201,10 +231,11 @@ impl Election {
         }
     }
 
+    /// Ends the election with `winner` as the prospective leader.
     fn elect(&mut self, winner: Candidate, election_epoch: i64) {
         if let State::Looking(round) = &self.state {
             let trusted = winner.leader != self.config.me || !round.abstains();
-            invariant!(trusted, "a member leads whose database is not to be trusted");
+            invariant!(trusted, "this member was elected leader although it does not trust its database");
         }
         self.clock = election_epoch;
         let state = if winner.leader == self.config.me {

@@ -1,18 +1,25 @@
-//! Leader election as Java's `FastLeaderElection` does it, without its threads.
+//! Leader election, compatible with ZooKeeper's `FastLeaderElection` but without threads.
 //!
-//! A member that looks for a leader proposes the best vote that it knows, by epoch, zxid and
-//! number, and tells every voter whenever that changes. A quorum behind its vote, and nothing
-//! better for a moment, ends the election. Members that have a role answer those who look, so
-//! that a latecomer joins the leader that a quorum already has.
+//! A member without a leader is in the LOOKING state. It votes for the best candidate that it knows of,
+//! comparing first `currentEpoch`, then the last zxid, and then the server id. Whenever its vote changes, it
+//! sends a notification to every voter. The election ends when a quorum has cast the same vote and no better
+//! vote arrives within a short wait.
+//!
+//! A member that already has a role (leader, follower or observer) is called *settled*. It replies to LOOKING
+//! members with the vote that ended its own election, so a member that starts late joins the existing leader.
+//!
+//! The election plays the part of the leader oracle in the ZAB paper, and its result is only a *prospective*
+//! leader. If two members both consider themselves elected, or the winner's history is out of date, the
+//! discovery phase keeps the protocol safe.
 //!
 //! # Invariants
 //!
-//! * The vote for oneself is made of [`Promises`]: what is durable, nothing else.
-//! * A member that abstains (see [`Claim`]) counts no looking member's vote, not even its own. It
-//!   joins a leader that a quorum of the others already has, or none.
-//! * Only words of voters about voters count.
-//! * A leader that others report is joined only when it says by itself that it leads.
-//! * Same inputs, same outputs: nothing here depends on the order of a hash.
+//! * A member's vote for itself is built only from its [`DurableState`].
+//! * A member that abstains (see [`ElectionClaim`]) counts no votes of LOOKING members, including its own. It
+//!   can only join a leader that a quorum of the other members already supports.
+//! * A vote counts only if both its sender and its candidate are voters.
+//! * A member joins a leader that others report only if that leader itself reports that it is leading.
+//! * The same inputs produce the same outputs. Nothing depends on the iteration order of a hash map.
 
 mod ballot;
 mod claim;
@@ -32,27 +39,29 @@ use look::Round;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// What an election has to know of its member.
+/// The settings of the local member that affect elections.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ElectionConfig {
-    /// The member's number.
+    /// The id of this member.
     pub me: ServerId,
-    /// `peerType` participant: the member votes unless the configuration lists it as an observer.
+    /// Whether `peerType` is `participant`. This matters only while the active configuration does not list
+    /// the member.
     pub votes: bool,
-    /// `reconfigEnabled`: newer configurations are taken from notifications.
+    /// `reconfigEnabled`: whether a newer configuration in a notification is adopted.
     pub reconfig: bool,
-    /// `multiAddress.enabled`: such configurations may name several addresses a member.
+    /// `multiAddress.enabled`: whether such a configuration may list several addresses per member.
     pub multi_address: bool,
-    /// How long a better vote is waited for once a quorum agrees.
+    /// How long to wait for a better vote once a quorum agrees.
     pub finalize_wait: Duration,
-    /// `fastleader.minNotificationInterval`: silence after which notifications are repeated.
+    /// `fastleader.minNotificationInterval`: how long to wait without receiving a notification before
+    /// resending the vote.
     pub min_interval: Duration,
-    /// `fastleader.maxNotificationInterval`: the interval doubles up to this.
+    /// `fastleader.maxNotificationInterval`: the interval doubles with each resend, up to this limit.
     pub max_interval: Duration,
 }
 
 impl ElectionConfig {
-    /// Java's defaults for a voter.
+    /// Returns ZooKeeper's default settings for a voter.
     pub fn new(me: ServerId) -> ElectionConfig {
         ElectionConfig {
             me,
@@ -66,52 +75,58 @@ impl ElectionConfig {
     }
 }
 
-/// What an election wants.
+/// An action that the election asks its driver to perform.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ElectionOutput {
-    /// Tell this member. Newer words to the same member replace older ones that wait.
+    /// Send a notification. It replaces any older notification that is still queued for the same member.
     Send {
-        /// Whom; never the member itself.
+        /// The recipient, which is never this member.
         to: ServerId,
-        /// What.
+        /// The notification to send.
         note: Notification,
     },
-    /// The election is over for this member: it leads, follows or observes.
+    /// The election has ended for this member, which now leads, follows or observes.
     Elected {
-        /// Its part.
+        /// The role that this member takes.
         state: PeerState,
-        /// The vote that won; its epoch is the one before the new leader's.
+        /// The winning vote. Its `peer_epoch` is the candidate's epoch at the time of the vote, not the epoch
+        /// that discovery will choose.
         vote: Vote,
     },
-    /// A voter knows a newer configuration: adopt it, then look again. Only while looking, and
-    /// only with `reconfigEnabled`.
+    /// A notification carried a newer configuration. The driver has to activate it and start a new round.
+    /// This happens only in the LOOKING state, and only with `reconfigEnabled`.
     NewerConfig(Box<Ensemble>),
 }
 
-/// One member's part in elections.
+/// The election state machine of one member. It outlives individual elections, because a settled member still
+/// answers others.
 #[derive(Clone, Debug)]
 pub struct Election {
     config: ElectionConfig,
     quorums: Quorums,
-    /// The round, in memory only (`logicalclock`).
+    /// The number of the current round (ZooKeeper's `logicalclock`). It is not persisted.
     clock: i64,
     state: State,
     out: VecDeque<ElectionOutput>,
-    /// Voters whose connection was lost or refused and who were not heard since.
+    /// Voters whose connection was lost or refused and that have sent nothing since, with the time of the
+    /// loss.
     lost: BTreeMap<ServerId, Instant>,
-    /// Who voted for the winner of the last election, as far as this member heard.
+    /// The members that are known to have voted for the winner of the last election.
     supporters: BTreeSet<ServerId>,
-    /// Last words of senders without a vote, and when they were answered.
+    /// For each non-voter, the candidate and round of its last answered notification, and the time of the
+    /// answer.
     strangers: BTreeMap<ServerId, (Candidate, i64, Instant)>,
 }
 
 #[derive(Clone, Debug)]
 enum State {
-    /// Has no role and does not look yet: nothing to say. Votes that come meanwhile count once it looks, unless they
-    /// are so old that they have been repeated.
+    /// The member has no role and has not started a round yet, so it sends nothing. It keeps the latest vote
+    /// of each voter. Those votes are counted when the round starts, unless they are older than the resend
+    /// interval.
     Idle(BTreeMap<ServerId, (Notification, Instant)>),
+    /// The member is taking part in a round.
     Looking(Round),
-    /// Has a role: leads, follows, observes.
+    /// The member leads, follows or observes.
     Settled {
         state: PeerState,
         vote: Vote,
@@ -119,7 +134,7 @@ enum State {
 }
 
 impl Election {
-    /// An election that has not begun.
+    /// Creates an idle election, which sends nothing until a round is started.
     pub fn new(config: ElectionConfig, quorums: Quorums) -> Election {
         Election {
             config,
@@ -133,13 +148,14 @@ impl Election {
         }
     }
 
-    /// Begins a new round with the vote for oneself, or for nobody without a vote. What an
-    /// earlier round still wanted to say is dropped.
+    /// Starts a new round in which this member votes for itself. A non-voter names no candidate. Outputs of
+    /// earlier rounds that have not been polled are dropped.
     pub fn look(&mut self, promises: Promises, now: Instant) {
         self.look_with(Claim::Own, promises, now);
     }
 
-    /// Like [`Election::look`], for a member that may abstain or vote for another one from the start.
+    /// Like [`Election::start_round`], but `claim` lets the member abstain or begin with a vote for another
+    /// member.
     pub fn look_with(&mut self, claim: Claim, promises: Promises, now: Instant) {
         self.out.clear();
         self.clock = self.clock.saturating_add(1);
@@ -147,15 +163,20 @@ impl Election {
         let round = State::Looking(Round::new(initial, self.config.min_interval, now));
         let before = std::mem::replace(&mut self.state, round);
         self.tell_all();
+        // This member may be a quorum by itself.
         self.conclude(now);
+        // Other members may have noticed the loss of the leader earlier. Counting the votes that they have
+        // already sent avoids waiting for them to be resent.
         if let State::Idle(heard) = before {
             let fresh = heard.into_iter().filter(|(_, (_, at))| now.since(*at) < self.config.min_interval);
             fresh.collect::<Vec<_>>().iter().for_each(|(from, (note, _))| self.handle(*from, note, now));
         }
     }
 
-    /// The member gave its role or its round up and does not look yet. Whoever heard of the old role now would follow a leader that
-    /// is none.
+    /// Makes the election idle, because the member has given up its role or its round.
+    ///
+    /// Queued notifications are dropped. They may still announce the old role, and would make their
+    /// recipients follow a leader that no longer leads.
     pub fn resign(&mut self) {
         if !matches!(self.state, State::Idle(_)) {
             self.out.clear();
@@ -163,25 +184,29 @@ impl Election {
         }
     }
 
-    /// The member has this role by this vote (its epoch rewritten to the leader's, as Java does
-    /// at the start of each role): those who look are told so from now on.
+    /// Records the member's role and vote, which are sent in reply to LOOKING members from now on.
+    ///
+    /// As in ZooKeeper, the caller replaces the vote's `peer_epoch` with the new leader's epoch once that is
+    /// known.
     pub fn settle(&mut self, state: PeerState, vote: Vote) {
         self.state = State::Settled { state, vote };
     }
 
-    /// The configurations in force have changed. A running round goes on with them.
+    /// Replaces the configurations that define a quorum. A round in progress continues with the new ones.
     pub fn set_quorums(&mut self, quorums: Quorums) {
         self.quorums = quorums;
     }
 
-    /// Sets whether this member observes while the active configuration does not list it. At first `peerType` decides.
+    /// Sets whether this member is an observer while the active configuration does not list it. Initially
+    /// `peerType` decides.
     pub fn set_observer(&mut self, observer: bool) {
         self.config.votes = !observer;
     }
 
-    /// A notification of `from`, whose number the connection vouches for.
+    /// Handles a notification. `from` is the id with which the sender introduced itself on the connection.
     pub fn handle(&mut self, from: ServerId, note: &Notification, now: Instant) {
         self.lost.remove(&from);
+        // Which votes count depends on the configuration, so a newer one has to be activated first.
         if let Some(newer) = self.newer_config(note) {
             self.out.push_back(ElectionOutput::NewerConfig(Box::new(newer)));
             return;
@@ -193,18 +218,23 @@ impl Election {
         }
     }
 
-    /// The connection to `peer` was lost or refused: for a while its vote is not waited for.
+    /// Reports that the connection to `peer` was lost or refused. For `LOSS_IS_NEWS_MS`, the election does
+    /// not wait for a better vote from that peer.
     pub fn lost(&mut self, peer: ServerId, now: Instant) {
         if self.quorums.votes(peer) {
             self.lost.insert(peer, now);
             if let State::Looking(round) = &mut self.state {
+                // The peer may have missed the reply or restarted, so it has to be answered again.
                 round.answered_empty.remove(&peer);
             }
             self.conclude(now);
         }
     }
 
-    /// Nobody tells a member without a vote that an election is over: it finds the leader only by asking.
+    /// The upper limit of the resend interval.
+    ///
+    /// The limit is lower for a non-voter. It is not notified when an election ends, so it finds the new
+    /// leader only by asking.
     fn longest_interval(&self) -> Duration {
         let ElectionConfig { me, min_interval, max_interval, .. } = self.config;
         if self.quorums.active().votes(me) {
@@ -213,7 +243,8 @@ impl Election {
         max_interval.min(Duration::from_millis(NON_VOTER_INTERVAL_MS).max(min_interval))
     }
 
-    /// Does what is due: ends the election, or repeats notifications.
+    /// Handles expired timers: ends the election after the wait for a better vote, or resends this member's
+    /// vote.
     pub fn timeout(&mut self, now: Instant) {
         let longest = self.longest_interval();
         let State::Looking(round) = &mut self.state else { return };
@@ -230,7 +261,7 @@ impl Election {
         }
     }
 
-    /// When [`Election::timeout`] has something to do.
+    /// When [`Election::timeout`] has to be called next.
     pub fn poll_timeout(&self) -> Option<Instant> {
         match &self.state {
             State::Looking(round) => Some(round.finalize_at.unwrap_or(round.repeat_at)),
@@ -238,12 +269,12 @@ impl Election {
         }
     }
 
-    /// The next output.
+    /// Takes the next output.
     pub fn poll_output(&mut self) -> Option<ElectionOutput> {
         self.out.pop_front()
     }
 
-    /// What this member does, as it tells others.
+    /// The state that this member reports to others.
     pub fn state(&self) -> PeerState {
         match &self.state {
             State::Settled { state, .. } => *state,
@@ -251,22 +282,23 @@ impl Election {
         }
     }
 
-    /// Who voted for the winner of the last election, as far as this member heard.
+    /// The members that are known to have voted for the winner of the last election.
     pub fn supporters(&self) -> &BTreeSet<ServerId> {
         &self.supporters
     }
 
-    /// Does a quorum agree, and only the wait for a better vote is left?
+    /// Whether a quorum agrees, so that the election is only waiting for a possible better vote.
     pub fn is_concluding(&self) -> bool {
         matches!(&self.state, State::Looking(round) if round.finalize_at.is_some())
     }
 
-    /// The round (`logicalclock`).
+    /// The number of the current round (ZooKeeper's `logicalclock`).
     pub fn round(&self) -> i64 {
         self.clock
     }
 
-    /// Is the member without a vote for itself? Observers, by the configuration or by `peerType`.
+    /// Whether this member is an observer, according to the configuration or, if that does not list it, to
+    /// `peerType`.
     fn observes(&self) -> bool {
         let active = self.quorums.active();
         active.observes(self.config.me) || (!self.config.votes && !active.votes(self.config.me))

@@ -1,9 +1,9 @@
-//! Whatever the order in which words arrive, one leader is elected.
+//! Property tests: exactly one leader is elected, regardless of the order in which notifications arrive.
 //!
-//! Members are the real ones, the network is a list of words on their way from which a seed
-//! draws. Between two members the order is kept, and an older word may be replaced by a newer
-//! one, as a connection does. Time passes only when nothing is on its way: words take less than
-//! the wait for better votes, which is what that wait is for.
+//! The members are real `Election` instances. The network is a set of queues, from which a seeded random
+//! generator picks the next delivery. As on a real connection, notifications between two members stay in
+//! order, and a newer one may replace an older one. Time advances only when no notification is in flight.
+//! This models the assumption that delivery is faster than the wait for a better vote.
 
 use super::*;
 use crate::disk::{Durable, Synced};
@@ -19,7 +19,7 @@ struct Net {
     on_the_way: BTreeMap<(ServerId, ServerId), VecDeque<Notification>>,
     elected: BTreeMap<ServerId, (PeerState, Vote)>,
     asleep: BTreeSet<ServerId>,
-    /// Losses that were not noticed yet: who has to notice, whose.
+    /// Crashes that have not been noticed yet, as pairs of the surviving member and the crashed member.
     losses: Vec<(ServerId, ServerId)>,
     now: Instant,
     seed: u64,
@@ -84,7 +84,7 @@ impl Net {
         self.establish();
     }
 
-    /// Once a quorum follows a leader its epoch takes the old one's place in all their votes.
+    /// Once a quorum follows a leader, replaces the epoch in their votes with the leader's new epoch.
     fn establish(&mut self) {
         for (&id, (state, vote)) in &self.elected {
             let leader = vote.leader;
@@ -100,12 +100,13 @@ impl Net {
         self.elected.iter().filter(|(_, (_, vote))| vote.leader == leader).map(|(&id, _)| id).collect()
     }
 
-    /// One step in an order that the seed chooses; false when everybody is content.
+    /// Performs one randomly chosen step. Returns `false` if there is nothing left to do.
     fn step(&mut self) -> bool {
         self.on_the_way.retain(|_, words| !words.is_empty());
         let (sleepers, words, losses) = (self.asleep.len(), self.on_the_way.len(), self.losses.len());
         let events = sleepers + words + losses;
-        // Members may start late, when others have waited, or have elected already.
+        // Time may pass before a member starts, so the others may be waiting or may have elected a leader
+        // already.
         if words + losses == 0 && (sleepers == 0 || self.below(2) == 0) && self.pass_time() {
             return true;
         }
@@ -165,7 +166,8 @@ impl Net {
         panic!("no end: {:?}", self.elected);
     }
 
-    /// Who follows somebody that does not lead, or leads without a quorum: both end soon.
+    /// The members that follow a non-leader, or lead without a quorum. A real member would soon give up such
+    /// a role.
     fn astray(&self) -> Vec<ServerId> {
         let leads =
             |id: ServerId| self.elected.get(&id).is_some_and(|(state, _)| *state == PeerState::Leading);
@@ -175,7 +177,7 @@ impl Net {
         self.elected.iter().filter(|&(&id, (_, vote))| !content(id, vote.leader)).map(|(&id, _)| id).collect()
     }
 
-    /// The one leader of all; its own state and everybody's word agree.
+    /// Asserts that all members agree on one leader and that only that member is LEADING. Returns its id.
     fn leader(&self) -> ServerId {
         let leaders: BTreeSet<ServerId> = self.elected.values().map(|(_, vote)| vote.leader).collect();
         assert_eq!(leaders.len(), 1, "{:?}", self.elected);

@@ -1,4 +1,4 @@
-//! Tests of the parent module that no transcript tells.
+//! Unit tests for election behaviour that the transcript tests in `tests/sim/transcripts` do not cover.
 
 use super::*;
 use crate::disk::{Durable, Synced};
@@ -60,7 +60,7 @@ fn who_gave_its_role_up_claims_none_and_counts_what_it_heard_meanwhile() {
     election.timeout(Instant::from_millis(200));
     let elected =
         ElectionOutput::Elected { state: PeerState::Following, vote: Vote { leader: ServerId(3), ..vote } };
-    assert_eq!(drain(&mut election).last(), Some(&elected), "without another word of theirs");
+    assert_eq!(drain(&mut election).last(), Some(&elected), "the others do not have to resend their votes");
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn a_new_round_drops_what_the_old_one_wanted_to_say() {
     }
 }
 
-/// Others may say what they want: an election that they end so would break the promise of [`Election::look`].
+/// A member that abstains must not become leader, even if the others report that they follow it.
 #[test]
 fn who_is_not_to_be_trusted_leads_nobody_who_says_that_he_follows() {
     let mut election = election();
@@ -144,7 +144,8 @@ fn strangers_cost_no_memory_without_bound() {
     }
 }
 
-/// It restarted and doubts its log; the others follow it still, and its round has the same number.
+/// A leader has restarted and does not trust its log. The others still follow it, and its new round has the
+/// same number as theirs.
 #[test]
 fn who_doubts_its_log_does_not_lead_because_others_follow_it_still() {
     for (last, leads) in [(Zxid::new(1, 5), true), (Zxid(-1), false)] {

@@ -1,12 +1,13 @@
-//! The broadcast phase of a leader: proposals, acknowledgements, commits, and the requests of learners.
+//! The leader's broadcast phase (phase 3 of the ZAB paper): PROPOSAL, ACK and COMMIT, and the requests that
+//! learners forward.
 //!
 //! # Invariants
 //!
-//! * Commits are sent in zxid order, each to every learner whose stream has begun.
-//! * On every link, answers leave in the order of the requests. The answer to a write is its COMMIT or INFORM, and the
-//!   answer to a sync is a SYNC packet. A ZooKeeper learner matches each answer against the oldest request that it
-//!   forwarded. If a COMMIT overtakes a SYNC, that learner takes the write for another member's, and then waits for
-//!   its commit for ever.
+//! * Commits are sent in zxid order, to every learner whose sync stream has begun.
+//! * On every link, replies are sent in the order of the requests. The reply to a write is its COMMIT or
+//!   INFORM, and the reply to a `sync` is a SYNC packet. A ZooKeeper learner matches each reply against the
+//!   oldest request that it forwarded. If a COMMIT overtakes a SYNC, that learner mistakes the write for
+//!   another member's, and then waits for its commit forever.
 //! * A learner that acknowledges a transaction that was never proposed is disconnected.
 
 use super::peers::{Peer, Stage as At};
@@ -23,19 +24,24 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Leader {
-    /// Proposes the next transaction. On `true` the caller appends it to the local log. On `false` this member does
-    /// not lead (any more), and the caller must drop the transaction.
+    /// Proposes the next transaction to all followers (PROPOSE in the paper).
+    ///
+    /// If this returns `true`, the caller appends the transaction to the local log. If it returns `false`,
+    /// this member is not, or no longer, an established leader, and the caller must drop the transaction.
     pub fn propose(&mut self, proposal: &Proposal, now: Instant) -> bool {
         if self.stage != Stage::Serving || self.has_passed_baton() {
             return false;
         }
         let zxid = proposal.zxid;
+        // The counter is the low 32 bits of the zxid, and must not overflow into the epoch. Stepping down
+        // forces an election, and the next leader starts a new epoch.
         if zxid.counter() >= self.config.epoch_end && !mutant::on("counter-overflows") {
-            self.step_down("the zxid's counter is used up: a new epoch has to begin");
+            self.step_down("the zxid counter of this epoch is exhausted, so a new epoch has to begin");
             return false;
         }
+        // Followers reject a gap, and the commit rule relies on consecutive zxids.
         if self.proposed.next() != Some(zxid) && !mutant::on("counter-overflows") {
-            self.step_down(format!("{zxid} was to be proposed behind {}", self.proposed));
+            self.step_down(format!("cannot propose {zxid}: it does not directly follow the last proposal, {}", self.proposed));
             return false;
         }
         self.proposed = zxid;
@@ -43,6 +49,8 @@ impl Leader {
         let bytes = proposal.bytes.len();
         self.written += bytes as u64;
         let configuration = proposal.configuration();
+        // A new configuration applies as soon as it is proposed. This proposal and all later ones need a
+        // quorum of both the old and the new configuration, until the reconfiguration is committed.
         if let Some(ensemble) = &configuration {
             let seen = Some(Arc::new(Quorum::new(ensemble)));
             self.set_quorums(Quorums::new(self.quorums.active().clone(), seen));
@@ -50,11 +58,15 @@ impl Leader {
             self.out.push_back(LeaderOutput::NewConfig { ensemble, active: false, designated: None });
         }
         let (written, most) = (self.written, self.pace.queue);
+        // Followers that are still synchronizing get the proposal too, queued after their sync stream.
+        // Otherwise they would miss everything that is proposed before their ACK of NEWLEADER arrives.
+        // Observers get a transaction only when it is committed.
         let told = |p: &Peer| is_told(p.stage) && p.is_live() && !p.observer;
         for (link, peer) in self.peers.iter_mut().filter(|(_, p)| told(p)) {
             peer.fed(zxid, bytes, most, written);
             let packet = Packet::with(PacketKind::Proposal, zxid, proposal.bytes.clone());
             self.out.push_back(LeaderOutput::Send { link, item: super::ToLearner::Packet(packet) });
+            // `syncLimit` applies to an ACK only once the follower has finished synchronizing.
             if peer.stage >= At::Synced {
                 peer.proposed(zxid, now);
             }
@@ -66,16 +78,19 @@ impl Leader {
         true
     }
 
-    /// Handles a packet of a learner that has acknowledged NEWLEADER.
+    /// Handles a packet from a learner that has acknowledged NEWLEADER.
     pub(super) fn hear_learner(&mut self, link: LinkId, packet: Packet, now: Instant) -> Result<(), String> {
         let Some(&Peer { server, observer, .. }) = self.peers.get(link) else { return Ok(()) };
         let data = packet.data.unwrap_or_default();
         let bad = |e: crate::peer::BadPacket| e.to_string();
         match packet.kind {
-            // A learner acknowledges NEWLEADER a second time, after UPTODATE. An observer's word never counts.
+            // Counter 0 is the second ACK of NEWLEADER, which a learner sends after UPTODATE. An observer's
+            // ACK never counts.
             PacketKind::Ack if packet.zxid.counter() == 0 || observer => {}
+            // ACKs are cumulative, so an ACK beyond the last proposal would count for future proposals that
+            // the follower has not logged.
             PacketKind::Ack if packet.zxid > self.proposed && !self.is_baton(link, packet.zxid) => {
-                return Err(format!("it acknowledges {}, which was never proposed", packet.zxid));
+                return Err(format!("the learner acknowledged {}, which was never proposed", packet.zxid));
             }
             PacketKind::Ack => {
                 if let Some(peer) = self.peers.get_mut(link) {
@@ -84,6 +99,8 @@ impl Leader {
                 self.stale = true;
                 self.hand_over_acked(link, packet.zxid);
             }
+            // The answer to a ping lists the sessions that were active on the learner, which keeps them from
+            // expiring.
             PacketKind::Ping => {
                 let mut touches = Touch::decode_list(&data).map_err(bad)?;
                 let round = Pong::from_zxid(packet.zxid).round;
@@ -102,13 +119,13 @@ impl Leader {
                 let request = Forwarded::decode(&data).map_err(bad)?;
                 self.pass_on(LeaderOutput::Request { link, server, request, auth: packet.auth });
             }
-            PacketKind::Request => return Err("a request before the leader serves".into()),
-            other => return Err(format!("{other:?} is no learner's to send")),
+            PacketKind::Request => return Err("the learner forwarded a request before the leader was established".into()),
+            other => return Err(format!("the learner sent an unexpected {other:?} packet")),
         }
         Ok(())
     }
 
-    /// Outputs a learner's request that may lead to a proposal, or keeps it while writes are paused.
+    /// Outputs a learner's request that may lead to a proposal, or holds it back while writes are paused.
     fn pass_on(&mut self, request: LeaderOutput) {
         match &mut self.paused {
             Some(held) => held.push(request),
@@ -129,12 +146,12 @@ impl Leader {
             && let Some(head) = self.outstanding.front()
             && self.held_until(head).is_none()
         {
-            // A proposal needs a quorum of each configuration that counted when it was made. While a reconfiguration
-            // is pending these are two, because the next leader may be elected by either.
+            // A proposal needs a quorum of each configuration that applied when it was made. While a
+            // reconfiguration is pending there are two, because the next leader may be elected by either.
             let quorums = head.quorums.clone();
             let Some(upto) = self.agreed(&quorums).filter(|upto| *upto >= head.proposal.zxid) else { break };
-            // `upto` is valid only for proposals with the same configurations. Only the oldest proposal is ever
-            // committed, so there are no gaps, even if a later one has its quorum first.
+            // `upto` is valid only for proposals with the same configurations. Only the oldest proposal is
+            // ever committed, so there are no gaps, even if a later one reaches its quorum first.
             while leads_on
                 && let Some(next) = self.outstanding.front()
                 && next.proposal.zxid <= upto
@@ -152,16 +169,19 @@ impl Leader {
                 }
             }
         }
-        // A round of pings may have been confirmed.
+        // A round of pings may have been confirmed, which can complete a sync without any commit.
         self.answer_syncs();
+        // If flow control is delaying the oldest proposal, a timer has to trigger the next attempt.
         self.flow.held_until = self.outstanding.front().and_then(|head| self.held_until(head));
         let end = self.window.end();
+        // The local node is notified once for the whole batch.
         if end > before {
             self.out.push_back(LeaderOutput::Commit(end));
         }
         if !leads_on {
-            return self.step_down("the new configuration gives the leadership to another member");
+            return self.step_down("the new configuration designates another member as leader");
         }
+        // Lagging learners and a hand-over may have been waiting for these commits.
         for link in self.peers.behind() {
             self.catch_up(link);
         }
@@ -170,14 +190,16 @@ impl Leader {
 
     /// The highest zxid that is durable on a quorum.
     ///
-    /// A member logs proposals in order, so its acknowledgement of one covers all earlier ones. Members are added from
-    /// the most advanced downwards; the position of the member that completes a quorum is durable on all of them.
+    /// A member logs proposals in order, so its ACK of one proposal covers all earlier ones. Members are
+    /// added from the most advanced downwards. When a member completes a quorum, everything that it has
+    /// acknowledged is durable on the whole quorum.
     fn agreed(&self, quorums: &Quorums) -> Option<Zxid> {
-        // A follower counts only after it has acknowledged NEWLEADER. Until then its `currentEpoch` is an old one, and
-        // in an election it could lose against a member that lacks the transaction.
+        // A follower counts only after it has acknowledged NEWLEADER. Until then its `currentEpoch` is an old
+        // one, so in an election it could lose against a member that lacks the transaction.
         let learners = self.peers.iter().filter(|(_, p)| p.stage >= At::Synced && !p.observer);
         let mut marks: Vec<(Zxid, ServerId)> = learners.map(|(_, p)| (p.acked, p.server)).collect();
-        // The leader counts like any other member: up to where its own log is synced. A quorum need not include it.
+        // The leader counts like any other member, up to the point where its own log is synced. A quorum need
+        // not include it.
         let own = if mutant::on("own-ack-early") { self.proposed } else { *self.own_end().get() };
         marks.push((own, self.config.me));
         marks.sort_unstable_by(|a, b| b.cmp(a));
@@ -191,11 +213,12 @@ impl Leader {
         })
     }
 
-    /// Sends a commit to all learners. Returns `false` if it is a reconfiguration that names another leader.
+    /// Commits a proposal and notifies all learners (COMMIT in the paper). Returns `false` if the proposal is
+    /// a reconfiguration that designates another leader.
     fn commit(&mut self, entry: Outstanding) -> bool {
         let Outstanding { proposal, activates, .. } = entry;
         let (zxid, last) = (proposal.zxid, self.window.end());
-        invariant!(follows(last, zxid), "{zxid} is to be committed behind {last}");
+        invariant!(follows(last, zxid), "cannot commit {zxid}: it does not directly follow the last commit, {last}");
         let designated = activates.then(|| self.activate(zxid));
         if activates {
             self.turn_back_lagging(zxid);
@@ -205,10 +228,13 @@ impl Leader {
             if peer.observer {
                 peer.fed(zxid, proposal.bytes.len(), most, written);
             }
+            // A follower already has the transaction, so it needs only the zxid. An observer never saw the
+            // proposal, so INFORM carries the whole transaction. For a reconfiguration, both packets also
+            // name the next leader.
             let packet = match (peer.observer, designated) {
                 (false, None) => Packet::bare(PacketKind::Commit, zxid),
                 (true, None) if peer.stage == At::Active && mutant::on("informed-otherwise") => {
-                    // All but the digest at its end, where it has one.
+                    // Send the transaction without its trailing digest, if it has one.
                     let has_digest = txn::decode(&proposal.bytes).is_ok_and(|r| r.digest.is_some());
                     let len = proposal.bytes.len() - if has_digest { 12 } else { 0 };
                     Packet::with(PacketKind::Inform, zxid, proposal.bytes.slice(..len))
@@ -237,14 +263,15 @@ impl Leader {
         let ensemble = Box::new(next.ensemble().clone());
         self.out.push_back(LeaderOutput::NewConfig { ensemble, active: true, designated: leader });
         self.set_quorums(Quorums::from(next));
-        // Removed members may have stopped already, so the remaining proposals need only the new configuration.
+        // Removed members may already have stopped, so the remaining proposals need only the new
+        // configuration.
         for waiting in &mut self.outstanding {
             waiting.quorums = self.quorums.clone();
         }
         leader.unwrap_or(self.config.me)
     }
 
-    /// Learners that acknowledged this transaction.
+    /// The followers that have acknowledged `zxid`.
     fn holders(&self, zxid: Zxid) -> BTreeSet<ServerId> {
         let learners = self.peers.iter().filter(|(_, p)| p.stage >= At::Synced && !p.observer);
         learners.filter(|(_, p)| p.acked >= zxid).map(|(_, p)| p.server).collect()
@@ -256,6 +283,8 @@ fn is_told(stage: At) -> bool {
     if mutant::on("proposals-to-synced-only") { stage >= At::Synced } else { stage >= At::Syncing }
 }
 
+/// Whether both refer to the same configurations. Pointers are compared because this runs for every commit. A
+/// false negative only makes the caller compute the quorum again.
 fn same(a: &Quorums, b: &Quorums) -> bool {
     let next = match (a.next(), b.next()) {
         (None, None) => true,

@@ -1,15 +1,22 @@
-//! Learners that join while much is written: what they lack waits in the log on disk, not in memory.
+//! Lets a learner catch up under a heavy write load, without buffering its backlog in memory.
 //!
-//! ```text
-//! snapshot or log --left--> what was written meanwhile, from the log --left--> ... --little is left--> the rest,
-//! what is under way, NEWLEADER; from then on everything at once
-//! ```
+//! Sending a snapshot or a long range of the log takes time, and new transactions are committed meanwhile.
+//! They are not queued for the learner, but are read from the log on disk afterwards:
+//!
+//! 1. The leader sends the snapshot or the range of the log, and waits until the transfer has completed.
+//! 2. If much was written during that transfer, the leader sends it as another range of the log, and repeats
+//!    this step.
+//! 3. Once the backlog is small, the leader sends the remaining committed transactions, the outstanding
+//!    proposals and NEWLEADER. From then on the learner gets each transaction immediately.
+//!
+//! A synchronizing learner also falls back to the log if too much is queued for it after NEWLEADER.
 //!
 //! # Invariants
 //!
-//! * Whatever a learner lacks, and however fast others write, the memory for it is bounded by [`Pace`].
-//! * A learner is sent every transaction once and in order. What comes from the log is committed and durable here.
-//! * NEWLEADER follows when little is missing, UPTODATE when nothing is.
+//! * The memory used for a learner's backlog is bounded by [`LagLimits`], regardless of the write rate.
+//! * A learner is sent every transaction exactly once and in order. Only transactions that are committed and
+//!   on the leader's disk are read from the log.
+//! * NEWLEADER is sent when the backlog is small, and UPTODATE only when there is none.
 
 use super::peers::{Feed, Stage as At};
 use super::{Leader, LeaderOutput, ToLearner};
@@ -17,16 +24,17 @@ use crate::limits::{FLOW_CONTROL_BYTES, LARGE_REQUEST, LEARNER_GAP_BYTES, LEARNE
 use crate::peer::{Packet, PacketKind};
 use crate::types::{Instant, LinkId, Zxid, mutant};
 
-/// How far a learner may lag.
+/// Limits on how far a learner may lag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pace {
-    /// Bytes that may wait for its connection while it joins; what comes later is read from the log.
+    /// How many bytes may be queued for a synchronizing learner. Later transactions are read from the log
+    /// instead.
     pub queue: usize,
-    /// So many bytes, written while a stretch of the log was sent, are little: the learner gets the rest at once.
+    /// The backlog, in bytes, at or below which a learner switches from the log to the live stream.
     pub gap: u64,
-    /// Bytes from which a transaction is subject to [flow control](super::flow_control).
+    /// The size, in bytes, from which a transaction is subject to flow control (see `flow_control.rs`).
     pub large: usize,
-    /// Bytes of such transactions that a follower may lack before the next one waits for it.
+    /// How many bytes of such transactions a follower may lack before the next one waits for it.
     pub lag: usize,
 }
 
@@ -42,7 +50,7 @@ impl Default for Pace {
 }
 
 impl Leader {
-    /// A snapshot or a stretch of the log has left.
+    /// Handles the completed transfer of a snapshot or of a range of the log.
     pub(super) fn sent(&mut self, link: LinkId, now: Instant) {
         self.peers.heard(link, now);
         if let Some(peer) = self.peers.get_mut(link) {
@@ -51,18 +59,23 @@ impl Leader {
         self.catch_up(link);
     }
 
-    /// Sends a learner that is behind the next stretch of the log, or all that is left if that is little.
+    /// Sends a lagging learner the next range of the log, or switches it to the live stream if its backlog is
+    /// small.
     pub(super) fn catch_up(&mut self, link: LinkId) {
         let (end, durable) = (self.window.end(), *self.own_end().get());
         let Some(peer) = self.peers.get_mut(link).filter(|p| p.stage == At::Syncing) else { return };
         let Feed::Behind { upto, asked, mark } = peer.feed else { return };
-        // Its stream is on its way, or it has proposals whose commits it gets first.
+        // Wait while a transfer is in progress. Also wait if the learner has been sent proposals that are not
+        // committed yet, because their commits must arrive before those of later transactions.
         if peer.streams > 0 || upto > end {
             return;
         }
+        // A quorum need not include the leader, so a committed transaction may not be in the local log yet.
         let readable = durable.min(end);
         let little = asked && self.written - mark <= self.pace.gap;
-        // Who acknowledged NEWLEADER has read all that was before it.
+        // Going live requires evidence that the learner is reading its connection. That is either a completed
+        // transfer during which little was written, or an ACK of NEWLEADER from a learner that lacks no
+        // commits.
         if little || peer.adopted && upto == end {
             self.go_live(link, upto);
         } else if readable > upto {
@@ -71,13 +84,15 @@ impl Leader {
         }
     }
 
-    /// Sends all that is left, and NEWLEADER if it was not sent.
+    /// Switches a learner that has been sent everything up to `upto` to the live stream. Sends it the
+    /// remaining transactions, and NEWLEADER if that has not been sent yet.
     fn go_live(&mut self, link: LinkId, upto: Zxid) {
         let start = self.window.start();
         let from = upto.max(start);
+        // Transactions that have already left the window must come from the log.
         if upto < start {
             if *self.own_end().get() < start {
-                return; // it is tried again when the log has it
+                return; // This is retried when the local log has caught up.
             }
             self.send_log(link, upto, start);
         }
@@ -96,19 +111,20 @@ impl Leader {
         } else {
             self.send_outstanding(link);
         }
+        // The learner's ACK of NEWLEADER was deferred while it lagged, and takes effect now.
         if adopted {
             self.has_joined(link, self.now);
         }
     }
 
-    /// What is under way, and NEWLEADER behind it.
+    /// Ends a sync stream with the outstanding proposals, followed by NEWLEADER.
     pub(super) fn finish_stream(&mut self, link: LinkId) {
         self.send_outstanding(link);
         let newleader = self.newleader();
         self.send(link, newleader);
     }
 
-    /// Proposals that are not committed; observers hear of them by their commits.
+    /// Sends a follower the uncommitted proposals. Observers receive them later, when they are committed.
     pub(super) fn send_outstanding(&mut self, link: LinkId) {
         if self.peers.get(link).is_none_or(|p| p.observer) || mutant::on("outstanding-not-sent") {
             return;
@@ -119,6 +135,7 @@ impl Leader {
         }
     }
 
+    /// Queues the transactions after `after`, up to and including `upto`, to be read from the log on disk.
     fn send_log(&mut self, link: LinkId, after: Zxid, upto: Zxid) {
         assert!(after < upto && upto <= self.window.end(), "only what is committed is read from the log");
         if let Some(peer) = self.peers.get_mut(link) {
@@ -127,13 +144,16 @@ impl Leader {
         self.out.push_back(LeaderOutput::Send { link, item: ToLearner::Log { after, upto } });
     }
 
-    /// A configuration is committed that a learner behind NEWLEADER would read from the log, where a commit does not
-    /// say who leads. It joins anew.
+    /// Disconnects the lagging learners that have been sent NEWLEADER but would not get the commit of
+    /// reconfiguration `zxid`.
+    ///
+    /// They would receive it from the log, as a plain COMMIT that does not name the designated leader. They
+    /// have to synchronize again instead.
     pub(super) fn turn_back_lagging(&mut self, zxid: Zxid) {
         let misses = self.peers.iter().filter(|(_, p)| p.newleader && !p.gets_commit(zxid));
         let links: Vec<LinkId> = misses.map(|(link, _)| link).collect();
         for link in links {
-            self.hang_up(link, "the configuration changed while it was behind");
+            self.hang_up(link, "the configuration changed while the learner was catching up");
         }
     }
 }

@@ -1,11 +1,20 @@
-//! The leader's discovery: FOLLOWERINFO, LEADERINFO, ACKEPOCH.
+//! The leader's discovery phase (phase 1 of the ZAB paper), in which it chooses a new epoch and has a quorum
+//! accept it.
+//!
+//! 1. Each learner sends FOLLOWERINFO or OBSERVERINFO (CEPOCH in the paper) with its `acceptedEpoch`.
+//! 2. Once a quorum has done so, the leader chooses a higher epoch, writes it to disk, and sends it in
+//!    LEADERINFO (NEWEPOCH).
+//! 3. Each learner writes the epoch to disk and replies with ACKEPOCH (ACK-E), which carries its
+//!    `currentEpoch` and its last zxid.
+//!
+//! When a quorum has accepted the epoch, no earlier leader can commit anything new, and synchronization
+//! begins.
 //!
 //! # Invariants
 //!
-//! * LEADERINFO leaves only after `acceptedEpoch` is durable here.
-//! * A voter that knows more than the leader ends its connection as long as a quorum has not
-//!   accepted the epoch: the leader must not be established against it.
-//! * An ACKEPOCH of -1, or of a database that is not to be trusted, is not counted.
+//! * LEADERINFO is sent only after the leader's own `acceptedEpoch` is on disk.
+//! * The leader's history is at least as recent as that of every member of the quorum that accepts the epoch.
+//! * An ACKEPOCH with an epoch of -1 or a zxid of -1 does not count towards that quorum.
 
 use super::peers::{Peer, Stage as At};
 use super::{Leader, LeaderOutput, Stage};
@@ -20,67 +29,81 @@ use std::sync::Arc;
 impl Leader {
     pub(super) fn linked(&mut self, link: LinkId, now: Instant) {
         if self.peers.len() >= LEADER_LINKS {
-            let why = "more learners than a leader serves".to_owned();
+            let why = "the leader already has the maximum number of learner connections".to_owned();
             self.out.push_back(LeaderOutput::Hangup { link, why });
             return;
         }
         self.peers.insert(link, Peer::fresh(now));
     }
 
-    /// The first packet of a learner: who it is and which epoch it accepted.
+    /// Handles a learner's first packet, FOLLOWERINFO or OBSERVERINFO (CEPOCH in the paper), which carries
+    /// its id and its accepted epoch.
     pub(super) fn introduced(&mut self, link: LinkId, packet: &Packet, now: Instant) -> Result<(), String> {
         let observer = match packet.kind {
             PacketKind::FollowerInfo => false,
             PacketKind::ObserverInfo => true,
-            other => return Err(format!("its first packet is {other:?}")),
+            other => return Err(format!("expected FOLLOWERINFO or OBSERVERINFO as the first packet, but received {other:?}")),
         };
         let data = packet.data.clone().unwrap_or_default();
         let info = LearnerInfo::decode(&data).map_err(|e| e.to_string())?;
         if info.protocol < PROTOCOL {
-            return Err(format!("it speaks protocol {:#x}, older than 3.4", info.protocol));
+            return Err(format!("the learner uses protocol version {:#x}, which is older than ZooKeeper 3.4", info.protocol));
         }
+        // A learner with a newer configuration shows that this leader is out of date, and may be counting the
+        // wrong quorum. ZooKeeper rejects such a learner too.
         if info.config_version.is_some_and(|v| v > self.quorums.active().version()) {
-            return Err("it knows a later configuration".into());
+            return Err("the learner has a newer configuration than this member".into());
         }
         let accepted = packet.zxid.epoch();
+        // The new epoch has to be higher than the learner's, which must leave room below the limit.
         if accepted >= self.last_epoch {
             return Err(format!(
-                "it claims the epoch {accepted:#x}, behind which there is none for this leader"
+                "the learner has accepted epoch {accepted:#x}, and this leader cannot use a higher one"
             ));
         }
         let server = info.server.unwrap_or_else(|| self.peers.number());
         if server == self.config.me {
-            return Err(format!("it calls itself {server}, as this member does"));
+            return Err(format!("the learner identifies itself as {server}, which is the id of this member"));
         }
+        // A learner that reconnects has abandoned its old connection, even if the leader has not noticed yet.
         for older in self.peers.others_of(server, link) {
-            self.hang_up(older, format!("{server} connected again"));
+            self.hang_up(older, format!("{server} opened a new connection, which replaces this one"));
         }
         if let Some(peer) = self.peer(link) {
             (peer.server, peer.observer, peer.stage) = (server, observer, At::Introduced);
         }
         if self.stage == Stage::Gathering {
+            // The new epoch must be higher than every accepted epoch reported so far. Every established epoch
+            // was accepted by a quorum, and any two quorums overlap, so the new epoch is higher than all of
+            // those. An observer's epoch is taken into account, but the observer does not count towards the
+            // quorum.
             self.epoch = self.epoch.max(accepted + 1);
             if self.quorums.active().votes(server) {
                 self.known.insert(server);
             }
             self.gather(now);
         } else if self.stage != Stage::Accepting {
+            // The epoch is already fixed and on disk, so a late learner gets it immediately. If the learner
+            // has accepted a higher one, it will reject this leader.
             self.tell_epoch(link);
         }
         Ok(())
     }
 
-    /// Enough epochs are known: write the next one.
+    /// Once a quorum has reported its accepted epochs, fixes the new epoch and writes it to `acceptedEpoch`.
     pub(super) fn gather(&mut self, now: Instant) {
         if self.stage == Stage::Gathering && self.quorums.active().holds(&self.known) {
             let accepted = *self.promises.accepted.get();
             invariant!(
                 self.epoch > accepted,
-                "the epoch {} follows on {accepted}, which is accepted",
+                "the new epoch {} is not higher than the accepted epoch {accepted}",
                 self.epoch
             );
             self.stage = Stage::Accepting;
             self.stage_ends = now + self.config.tick * self.config.init_limit;
+            // The leader is a member of the quorum that accepts the epoch, so it has to persist the epoch
+            // like any follower. If it sent LEADERINFO first and then crashed, it could use the same epoch
+            // again.
             self.out.push_back(LeaderOutput::PersistAccepted(self.epoch));
             if mutant::on("epoch-told-unwritten") {
                 self.own_accepted(self.promises.accepted.map(|_| self.epoch), now);
@@ -88,6 +111,8 @@ impl Leader {
         }
     }
 
+    /// Continues once the leader's `acceptedEpoch` is on disk, by proposing the epoch to the learners that
+    /// are waiting for it.
     pub(super) fn own_accepted(&mut self, epoch: Durable<u32>, now: Instant) {
         self.promises.accepted = epoch;
         if self.stage != Stage::Accepting || *epoch.get() != self.epoch {
@@ -99,12 +124,14 @@ impl Leader {
         for link in self.peers.at(At::Introduced) {
             self.tell_epoch(link);
         }
+        // The leader may be a quorum by itself.
         self.epoch_agreed(now);
     }
 
+    /// Sends LEADERINFO (NEWEPOCH in the paper). The new epoch is the high half of the packet's zxid.
     fn tell_epoch(&mut self, link: LinkId) {
         let written = *self.promises.accepted.get();
-        invariant!(written >= self.epoch, "the epoch {} is told, and {written} is written", self.epoch);
+        invariant!(written >= self.epoch, "epoch {} is about to be sent, but acceptedEpoch on disk is {written}", self.epoch);
         let zxid = Zxid::new(self.epoch, 0);
         if let Some(peer) = self.peer(link) {
             peer.stage = At::Asked;
@@ -112,7 +139,8 @@ impl Leader {
         self.send(link, Packet::with(PacketKind::LeaderInfo, zxid, encode_number(PROTOCOL)));
     }
 
-    /// ACKEPOCH: what the learner holds, and whether it accepted the epoch just now.
+    /// Handles ACKEPOCH (ACK-E in the paper). The packet's zxid is the learner's last zxid. Its payload is
+    /// the learner's `currentEpoch`, or -1 if the learner had accepted this epoch before.
     pub(super) fn epoch_accepted(
         &mut self,
         link: LinkId,
@@ -120,25 +148,37 @@ impl Leader {
         now: Instant,
     ) -> Result<(), String> {
         if packet.kind != PacketKind::AckEpoch {
-            return Err(format!("{:?} instead of ACKEPOCH", packet.kind));
+            return Err(format!("expected ACKEPOCH, but received {:?}", packet.kind));
         }
         let current = decode_number(packet.data.as_deref().unwrap_or_default()).map_err(|e| e.to_string())?;
         let Some(peer) = self.peers.get_mut(link) else { return Ok(()) };
         (peer.stage, peer.last) = (At::Waiting, packet.zxid);
         let server = peer.server;
+        // A quorum has already accepted the epoch, so the leader's history is final for it. Anything that a
+        // late learner has beyond that history was never committed, and synchronization removes it.
         if self.stage != Stage::Proposing {
             self.begin_sync(link, now);
             return Ok(());
         }
+        // An epoch of -1 means that the learner accepted this epoch earlier, possibly from another
+        // prospective leader that chose the same number. Counting it again could give two leaders a quorum
+        // for the same epoch.
         if current != -1 {
+            // In the paper, the leader now takes the most recent history in the quorum as its initial
+            // history, comparing `f.a` first and the last zxid second. Here the leader keeps its own history,
+            // so it may count only learners that are not ahead of it in that order. A learner that is ahead
+            // may have committed transactions that the leader lacks.
             let own = (i64::from(*self.promises.current.get()), *self.promises.last.get());
             let its = (i64::from(current), packet.zxid);
             if its > own && !mutant::on("leads-against-newer") {
                 return Err(format!(
-                    "it knows more: {} of epoch {}, here {} of {}",
+                    "the learner is ahead of this leader: it has zxid {} with currentEpoch {}, and the \
+                     leader has zxid {} with currentEpoch {}",
                     its.1, its.0, own.1, own.0
                 ));
             }
+            // A zxid of -1 means that the learner does not trust its data. It may have lost transactions that
+            // it acknowledged, so it is no evidence that the leader's history is complete.
             if packet.zxid.0 != -1 && self.quorums.active().votes(server) {
                 self.accepted_by.insert(server);
             }
@@ -147,7 +187,7 @@ impl Leader {
         Ok(())
     }
 
-    /// A quorum accepted the epoch: adopt it, and bring everybody up.
+    /// Once a quorum has accepted the epoch, ends discovery and starts to synchronize the learners.
     fn epoch_agreed(&mut self, now: Instant) {
         if self.stage != Stage::Proposing || !self.quorums.active().holds(&self.accepted_by) {
             return;
@@ -155,14 +195,16 @@ impl Leader {
         self.stage = Stage::Synchronising;
         self.stage_ends = now + self.config.tick * self.config.init_limit;
         self.number_configuration();
+        // The leader's history is already on its disk, so it can adopt the epoch at once. This write takes
+        // the place of its own ACK of NEWLEADER.
         self.out.push_back(LeaderOutput::PersistCurrent(self.epoch));
         for link in self.peers.at(At::Waiting) {
             self.begin_sync(link, now);
         }
     }
 
-    /// A configuration without a version gets the epoch's zxid, so that it precedes others that
-    /// were never established (ZOOKEEPER-1783).
+    /// Gives a static configuration (version 0) the first zxid of the new epoch as its version, so that it
+    /// takes precedence over initial configurations that were never established (ZOOKEEPER-1783).
     fn number_configuration(&mut self) {
         let active = self.quorums.active().clone();
         if !self.config.reconfig || active.version() != 0 || self.quorums.next().is_some() {
@@ -170,6 +212,8 @@ impl Leader {
         }
         let mut ensemble = active.ensemble().clone();
         ensemble.version = Zxid::new(self.epoch, 0).0.unsigned_abs();
+        // The configuration is only proposed here. NEWLEADER carries it, and it is activated when the leader
+        // is established.
         self.set_quorums(Quorums::new(active, Some(Arc::new(Quorum::new(&ensemble)))));
         let ensemble = Box::new(ensemble);
         self.out.push_back(LeaderOutput::NewConfig { ensemble, active: false, designated: None });

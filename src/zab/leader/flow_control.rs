@@ -1,13 +1,17 @@
-//! Flow control: large transactions wait for a follower that works but falls behind.
+//! Flow control: delays the commit of large transactions while a working follower falls behind.
 //!
-//! A majority can take bulk writes faster than the remaining follower. That one's clients would wait ever longer, until
-//! the leader drops its link. A later commit slows the writer down, whichever member it is connected to.
+//! A majority can absorb bulk writes faster than the remaining follower. The clients of that follower would
+//! wait longer and longer, until the leader disconnects it. Delaying the commit slows the writer down,
+//! whichever member it is connected to.
 //!
 //! # Invariants
 //!
-//! * A commit is only ever delayed, as by a slow acknowledgement, and for [`FLOW_CONTROL_MS`] after its proposal at most.
-//! * Small transactions neither count nor are held themselves.
-//! * An observer, a follower that joins, and one that has stopped acknowledging hold up nobody.
+//! * Flow control only delays a commit, just as a slow ACK would, and never beyond [`FLOW_CONTROL_MS`] after
+//!   the proposal.
+//! * Small transactions do not count towards a follower's lag. They are delayed only if an earlier large one
+//!   is.
+//! * No commit waits for an observer, for a follower that is synchronizing, or for one that has stopped
+//!   acknowledging.
 
 use super::peers::Peer;
 use super::{Leader, Outstanding, Pace};
@@ -21,16 +25,20 @@ const LONGEST_HOLD: Duration = Duration::from_millis(FLOW_CONTROL_MS);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct FlowControl {
-    /// The last large transactions that were committed, with their lengths: [`Pace::lag`] at most.
+    /// The most recently committed large transactions and their sizes. The total is at most
+    /// [`LagLimits::lag`].
     recent: VecDeque<(Zxid, usize)>,
+    /// The total size of `recent`.
     bytes: usize,
-    /// The large transaction before those. A follower that has not acknowledged it lags.
+    /// The last large transaction before those in `recent`. A follower that has not acknowledged it is
+    /// lagging.
     expected: Option<Zxid>,
-    /// When the hold of the oldest proposal ends.
+    /// When the delay of the oldest outstanding proposal ends.
     pub held_until: Option<Instant>,
 }
 
 impl FlowControl {
+    /// Records a committed transaction.
     pub fn committed(&mut self, proposal: &Proposal, pace: &Pace) {
         if proposal.bytes.len() < pace.large {
             return;
@@ -47,10 +55,13 @@ impl FlowControl {
 }
 
 impl Leader {
-    /// Until when this proposal waits for a follower, if it has to now.
+    /// If this proposal currently has to wait for a lagging follower, returns the time at which the wait ends
+    /// at the latest.
     #[inline]
     pub(super) fn held_until(&self, entry: &Outstanding) -> Option<Instant> {
         let expected = self.flow.expected.filter(|_| entry.proposal.bytes.len() >= self.pace.large)?;
+        // A follower counts as working only while its ACKs keep arriving. Waiting for a stuck one would not
+        // help it.
         let works = |peer: &Peer| peer.unacked.is_some_and(|(_, since)| self.now.since(since) < LONGEST_HOLD);
         let lags =
             self.peers.active().any(|(_, peer)| !peer.observer && peer.acked < expected && works(peer));

@@ -1,14 +1,17 @@
-//! The leader hands over: it waits until one follower has everything, makes it the one with the
-//! longest log, and steps down.
+//! Hands the leadership over to a chosen follower.
 //!
-//! The follower is sent one more transaction than anybody else, a failed operation without effect.
-//! With it the follower wins every comparison of votes, in elections of Java's members, too.
+//! The leader pauses writes and waits until the follower has acknowledged every transaction. It then sends
+//! one extra proposal, an error transaction without effect, to that follower alone. When the follower has
+//! acknowledged it, the leader steps down. The follower now has the longest log, so it wins the election
+//! under the ordinary rules, even if some members run ZooKeeper.
 //!
 //! # Invariants
 //!
-//! * Nothing is proposed between the last commit and the step down but that one transaction.
-//! * The leader neither logs nor counts it: it is the next leader's to commit.
-//! * Once it has left, the leader steps down, whatever comes: its zxid is used up.
+//! * Between the last commit and stepping down, the extra transaction is the only proposal.
+//! * The leader neither logs nor commits the extra transaction. The next leader commits it as part of its
+//!   initial history.
+//! * Once the extra transaction has been sent, the leader steps down whatever happens, because that zxid
+//!   cannot be used again.
 
 use super::peers::{Peer, Stage as At};
 use super::{Leader, LeaderOutput, Stage, ToLearner};
@@ -16,36 +19,42 @@ use crate::peer::{Packet, PacketKind};
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::{Instant, LinkId, ServerId, Zxid, mutant};
 
-/// A hand-over under way.
+/// A hand-over in progress.
 #[derive(Clone, Debug)]
 pub(super) struct HandOver {
+    /// The link of the chosen follower.
     to: LinkId,
     server: ServerId,
+    /// The timestamp for the extra transaction, in milliseconds since the Unix epoch.
     wall_ms: i64,
-    /// The transaction that only the chosen one gets.
+    /// The zxid of the extra transaction, once it has been sent.
     baton: Option<Zxid>,
-    /// When the hand-over began, and later when the baton was sent.
+    /// When the hand-over began or, once the extra transaction has been sent, when that was sent.
     waits_since: Instant,
-    /// When it is given up.
+    /// When the hand-over times out.
     pub ends: Instant,
 }
 
-/// Code of the failed operation: "nothing happened" (`RUNTIMEINCONSISTENCY` and its like are alarms).
+/// The error code of the extra transaction. Zero means that nothing happened, whereas a code such as
+/// `RUNTIMEINCONSISTENCY` would look like a real fault.
 const NO_EFFECT: i32 = 0;
 
 impl Leader {
-    /// Hands over to a member, or to the voter that is furthest. From now on the caller admits nothing
-    /// until [`LeaderOutput::StepDown`], or [`LeaderOutput::Kept`] when it did not work out.
+    /// Starts to hand the leadership over to `to` or, if that is `None`, to the most up-to-date follower.
+    ///
+    /// The caller must admit no more requests until it receives [`LeaderOutput::StepDown`] or
+    /// [`LeaderOutput::HandOverFailed`].
     ///
     /// # Errors
     ///
-    /// Nobody can take over: why, in words.
+    /// Returns a message for the operator if the leader is not established, writes are already paused, or no
+    /// suitable follower is connected.
     pub fn hand_over(&mut self, to: Option<ServerId>, wall_ms: i64, now: Instant) -> Result<(), String> {
         if self.stage != Stage::Serving {
-            return Err("this member does not lead yet".into());
+            return Err("this member is not an established leader yet".into());
         }
         if self.is_paused() {
-            return Err("the leadership is being handed over already".into());
+            return Err("a leadership transfer is already in progress".into());
         }
         let active = self.quorums.active();
         let able = self.peers.active().filter(|(_, p)| {
@@ -54,14 +63,15 @@ impl Leader {
                 && active.weight(p.server) > 0
                 && to.is_none_or(|t| t == p.server)
         });
-        // In an idle ensemble a follower that has fallen silent has acknowledged as much as the others.
+        // Prefer a follower that has answered recently. In an idle ensemble, one that has gone silent has
+        // acknowledged just as much as the others.
         let answers = |p: &Peer| now.since(p.heard) <= 3 * self.config.ping_interval;
         let Some((to, server)) =
             able.max_by_key(|(_, p)| (answers(p), p.acked, p.server)).map(|(link, p)| (link, p.server))
         else {
             return Err(match to {
-                Some(to) => format!("{to} is no follower with a vote"),
-                None => "no voter follows".into(),
+                Some(to) => format!("{to} is not a connected follower that can become leader"),
+                None => "no follower that can become leader is connected".into(),
             });
         };
         let ends = now + self.config.tick * self.config.sync_limit;
@@ -71,29 +81,30 @@ impl Leader {
         Ok(())
     }
 
-    /// Holds the requests of learners back. The caller admits nothing either.
+    /// Pauses writes by holding back the requests of learners. The caller must stop admitting requests too.
     pub fn pause(&mut self) {
         self.paused.get_or_insert_default();
     }
 
-    /// Lets writes go on, unless a follower is taking over.
+    /// Resumes writes, unless a hand-over is in progress.
     pub fn resume(&mut self) {
         if self.hand_over.is_none() {
             self.out.extend(self.paused.take().into_iter().flatten());
         }
     }
 
-    /// Do writes wait, because a follower or the other site is to take over?
+    /// Whether writes are paused, because a follower or the other site is about to take over.
     pub fn is_paused(&self) -> bool {
         self.paused.is_some()
     }
 
-    /// Is every proposal committed, and no follower taking over?
+    /// Whether every proposal is committed and no hand-over is in progress.
     pub fn is_drained(&self) -> bool {
         self.outstanding.is_empty() && self.hand_over.is_none()
     }
 
-    /// Everything is committed and the chosen one has it: send it the one transaction more.
+    /// Sends the extra transaction once everything is committed and the chosen follower has acknowledged all
+    /// of it.
     pub(super) fn hand_over_advance(&mut self) {
         let Some(h) = &mut self.hand_over else { return };
         let (link, end) = (h.to, self.window.end());
@@ -102,7 +113,7 @@ impl Leader {
             return;
         }
         let Some(zxid) = self.proposed.next().filter(|z| z.counter() < self.config.epoch_end) else {
-            return self.step_down("the zxid's counter is used up: a new epoch has to begin");
+            return self.step_down("the zxid counter of this epoch is exhausted, so a new epoch has to begin");
         };
         h.baton = Some(zxid);
         h.waits_since = self.now;
@@ -120,6 +131,7 @@ impl Leader {
         self.hand_over.as_ref().is_some_and(|h| h.to == link && h.baton == Some(zxid))
     }
 
+    /// Completes the hand-over if this ACK is the chosen follower's ACK of the extra transaction.
     pub(super) fn hand_over_acked(&mut self, link: LinkId, zxid: Zxid) {
         if self.is_baton(link, zxid)
             && let Some(h) = &self.hand_over
@@ -136,29 +148,34 @@ impl Leader {
         }
     }
 
-    /// This is called with every round of pings, at least.
+    /// Abandons a hand-over that takes too long. This is called at least once per round of pings.
     pub(super) fn hand_over_timeout(&mut self, now: Instant) {
         let Some(h) = &self.hand_over else { return };
         if now >= h.ends {
             self.hand_over_failed("it did not catch up within syncLimit");
         } else if self.is_successor_stuck(h, now) && !mutant::on("frozen-successor-awaited") {
-            self.hand_over_failed("it acknowledged nothing for twice peerSilenceMs");
+            self.hand_over_failed("it acknowledged nothing for twice the time set in peerSilenceMs");
         }
     }
 
-    /// Writes are paused meanwhile, so a chosen member that is silent or has a frozen disk is not awaited for syncLimit.
+    /// Whether the chosen follower has stopped acknowledging. Writes are paused during a hand-over, so the
+    /// leader does not wait the full `syncLimit` for a follower that is silent or whose disk has stalled.
     fn is_successor_stuck(&self, h: &HandOver, now: Instant) -> bool {
         let (Some(limit), Some(peer)) = (self.silence_limit(), self.peers.get(h.to)) else { return false };
         let awaited_since = match h.baton {
             Some(_) => Some(h.waits_since),
             None => peer.unacked.map(|(_, since)| since.max(h.waits_since)),
         };
+        // The short limit applies only to Oxkeeper servers, because a ZooKeeper server may just be collecting
+        // garbage.
         peer.answers.is_native() && awaited_since.is_some_and(|since| now.since(since) >= 2 * limit)
     }
 
     fn hand_over_failed(&mut self, why: &str) {
         let Some(h) = self.hand_over.take() else { return };
         let why = format!("{} could not take over: {why}", h.server);
+        // The follower may have logged the extra transaction. If this leader continued, it would propose a
+        // different transaction with the same zxid.
         if h.baton.is_some() {
             self.step_down(why);
         } else {

@@ -1,10 +1,10 @@
-//! What a leader is told, and what it wants.
+//! The inputs and outputs of the leader's state machine.
 //!
 //! # Invariants
 //!
-//! * What depends on the disk comes in as a [`Durable`].
-//! * Outputs are carried out in the order in which they are polled: what is sent to a link
-//!   leaves in that order, what goes to the disk is done in that order.
+//! * An input that reports a completed disk write carries a [`Durable`] as proof.
+//! * The driver performs outputs in the order in which it polls them. This order must be preserved on each
+//!   link and on the disk.
 
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
@@ -12,148 +12,150 @@ use crate::peer::{Forwarded, Packet, Touch};
 use crate::types::{Id, LinkId, ServerId, Zxid};
 use crate::zab::types::LogView;
 
-/// What a leader is told.
+/// An event that the driver reports to the leader.
 #[derive(Debug)]
 pub enum LeaderInput {
-    /// A learner connected: who it is its first packet says.
+    /// A learner has connected. It identifies itself in its first packet.
     Linked {
-        /// The connection.
+        /// The learner's connection.
         link: LinkId,
     },
-    /// A packet of a learner.
+    /// A packet has arrived from a learner.
     Packet {
-        /// The connection.
+        /// The learner's connection.
         link: LinkId,
-        /// What came.
+        /// The packet that was received.
         packet: Packet,
     },
-    /// Bytes of a snapshot or of the log went out: the learner is not silent, it is busy.
+    /// Part of a snapshot or of the log has been sent, which shows that the learner is busy and not silent.
     Progress {
-        /// The connection.
+        /// The learner's connection.
         link: LinkId,
     },
-    /// A [`ToLearner::Log`] or [`ToLearner::Snapshot`] has left, and all that was sent before it.
+    /// A [`ToLearner::Log`] or [`ToLearner::Snapshot`] has been sent completely, and so has everything queued
+    /// before it.
     Sent {
-        /// The connection.
+        /// The learner's connection.
         link: LinkId,
     },
-    /// The connection is gone.
+    /// A learner's connection has closed.
     LinkLost {
-        /// The connection.
+        /// The learner's connection.
         link: LinkId,
     },
-    /// `acceptedEpoch` is written.
+    /// `acceptedEpoch` is on disk.
     Accepted(Durable<u32>),
-    /// `currentEpoch` is written.
+    /// `currentEpoch` is on disk.
     Current(Durable<u32>),
-    /// The own log holds everything up to here.
+    /// The local log is on disk up to this zxid.
     Logged(Durable<Zxid>),
-    /// What was asked by [`LeaderOutput::FindInLog`].
+    /// The result of a [`LeaderOutput::FindInLog`].
     Found {
-        /// For whom.
+        /// The learner for which the log was searched.
         link: LinkId,
-        /// What the log holds.
+        /// What the log contains around that learner's last zxid.
         view: LogView,
     },
 }
 
-/// What goes to a learner.
+/// An item to send to a learner.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ToLearner {
+    /// A single packet.
     Packet(Packet),
-    /// PROPOSAL and COMMIT of every transaction of the log behind `after`, up to `upto`.
+    /// A PROPOSAL and a COMMIT for each transaction in a range of the log on disk.
     Log {
-        /// The learner has this one.
+        /// The range starts after this zxid, which the learner already has.
         after: Zxid,
-        /// The last one to send; it is durable here.
+        /// The last transaction to send. It is already on the sender's disk.
         upto: Zxid,
     },
-    /// A SNAP packet and the state as it is now: after the transaction `zxid`.
+    /// A SNAP packet, followed by a snapshot of the current state.
     Snapshot {
-        /// The last committed transaction.
+        /// The last committed transaction, which is the last one that the snapshot includes.
         zxid: Zxid,
     },
 }
 
-/// What a leader wants.
+/// An action that the leader asks its driver to perform.
 #[derive(Clone, PartialEq, Debug)]
 pub enum LeaderOutput {
-    /// Something for a learner.
+    /// Send an item to a learner.
     Send {
-        /// The connection.
+        /// The learner's connection.
         link: LinkId,
-        /// What to send.
+        /// The item to send.
         item: ToLearner,
     },
-    /// Close a connection, for this reason.
+    /// Close a learner's connection.
     Hangup {
-        /// The connection.
+        /// The learner's connection.
         link: LinkId,
-        /// Why, for the log.
+        /// The reason, for the log.
         why: String,
     },
-    /// Write `acceptedEpoch`.
+    /// Write `acceptedEpoch`, and report back with [`LeaderInput::Accepted`].
     PersistAccepted(u32),
-    /// Write `currentEpoch`.
+    /// Write `currentEpoch`, and report back with [`LeaderInput::Current`].
     PersistCurrent(u32),
-    /// Look up what the log holds around a zxid.
+    /// Search the log on disk for a zxid, and report back with [`LeaderInput::LogSearched`].
     FindInLog {
-        /// For whom.
+        /// The learner for which the log is searched.
         link: LinkId,
         /// The learner's last zxid.
         zxid: Zxid,
     },
-    /// A quorum holds the initial history: serve, from `Zxid::new(epoch, 0)` on.
+    /// A quorum has acknowledged NEWLEADER. Start serving, with zxids that follow `Zxid::new(epoch, 0)`.
     Established {
         /// The new epoch.
         epoch: u32,
     },
-    /// Everything up to here is committed.
+    /// Every transaction up to this zxid is committed.
     Commit(Zxid),
-    /// The oldest sync of the leader's own clients may be answered.
+    /// The oldest pending `sync` of the leader's own clients may be answered.
     SyncConfirmed,
-    /// A learner forwards a client's request.
+    /// A learner has forwarded a client's request.
     Request {
-        /// The connection.
+        /// The learner's connection.
         link: LinkId,
-        /// The learner.
+        /// The learner's id.
         server: ServerId,
         request: Forwarded,
-        /// What its client has proven.
+        /// The identities with which the client has authenticated.
         auth: Vec<Id>,
     },
-    /// A learner asks whether a session lives.
+    /// A learner asks whether a session is still valid.
     Revalidate {
-        /// The connection.
+        /// The learner's connection.
         link: LinkId,
-        /// The learner.
+        /// The learner's id.
         server: ServerId,
-        /// The session and its time-out.
+        /// The session and its timeout.
         touch: Touch,
     },
-    /// Sessions that a learner heard of.
+    /// A learner reports the sessions that have been active since its last report.
     Touched {
-        /// The learner.
+        /// The learner's id.
         server: ServerId,
-        /// Which.
+        /// The sessions and their timeouts.
         touches: Vec<Touch>,
     },
-    /// A configuration was proposed, or came into force.
+    /// A configuration has been proposed or activated.
     NewConfig {
-        /// The configuration.
+        /// The new configuration.
         ensemble: Box<Ensemble>,
-        /// Is it in force?
+        /// Whether it has been activated, as opposed to only proposed.
         active: bool,
-        /// Who leads it, where its commit says so.
+        /// The leader of the new configuration, if the commit of a reconfiguration names one.
         designated: Option<ServerId>,
     },
-    /// The leadership is about to pass to this member; the step down follows.
+    /// A hand-over has succeeded. [`LeaderOutput::StepDown`] follows.
     HandedOver {
-        /// To whom.
+        /// The member that is expected to win the election.
         to: ServerId,
     },
-    /// A hand-over did not work out, for this reason: lead on.
+    /// A hand-over has failed for the given reason, and this member remains the leader.
     Kept(String),
-    /// Stop leading, for this reason.
+    /// Stop leading, for the given reason.
     StepDown(String),
 }

@@ -1,7 +1,9 @@
-//! Noticing within `peerSilenceMs` that the quorum is gone, and judging whether the others can do without this leader.
+//! Detects the loss of the quorum within `peerSilenceMs`, and decides whether the followers could do without
+//! this leader.
 //!
-//! The leader does not disconnect a learner that is silent for so short a time: as long as the others are a quorum, that
-//! would only cost the learner a synchronization. `syncLimit` still applies to it.
+//! The leader does not disconnect a single learner that is silent for such a short time. As long as the
+//! others form a quorum, that would only force the learner to synchronize again. `syncLimit` still applies to
+//! it.
 
 use super::peers::{Peer, Stage as At};
 use super::{Leader, Stage};
@@ -32,14 +34,15 @@ impl Leader {
         self.quorum_silence = Some(timer);
         if timer.has_lasted(1) && !mutant::on("silent-quorum-awaited") && !mutant::on("leads-without-quorum")
         {
-            self.give_up_on_quorum("no quorum of voters was heard within peerSilenceMs");
+            self.give_up_on_quorum("no quorum of voters responded within peerSilenceMs");
         }
     }
 
-    /// The latest time since which every member of some quorum has been heard. `None` if no quorum is connected.
+    /// The latest time at or after which the leader has heard from every member of some quorum. Returns
+    /// `None` if no quorum is connected.
     fn quorum_heard(&self, now: Instant) -> Option<Instant> {
-        // Other servers may pause to collect garbage, and a follower that synchronizes is not pinged. Both count as
-        // present for as long as `syncLimit` and `initLimit` let them stay connected.
+        // A ZooKeeper server may pause for garbage collection, and a follower that is synchronizing is not
+        // pinged. Both count as present for as long as `syncLimit` and `initLimit` let them stay connected.
         let heard = |peer: &Peer| if peer.answers.is_native() { peer.heard } else { now };
         let mut voters: Vec<(Instant, ServerId)> =
             self.connected_followers().map(|peer| (heard(peer), peer.server)).collect();
@@ -54,10 +57,11 @@ impl Leader {
         self.peers.iter().map(|(_, peer)| peer).filter(|peer| peer.stage > At::Fresh && !peer.observer)
     }
 
-    /// Whether the followers would be a working quorum without this leader, whose disk is stalled.
+    /// Whether the followers would form a working quorum without this leader, whose disk has stalled.
     ///
-    /// In broadcast, a follower proves that its disk is better by acknowledging, within `patience`, proposals that the
-    /// leader has not logged. Before that nothing is known of its disk, and it is enough that it has connected.
+    /// During broadcast, a follower counts only if its disk is evidently faster: it must have acknowledged
+    /// proposals that the leader has not logged, and must not have kept the leader waiting for `patience`.
+    /// Before broadcast nothing is known about a follower's disk, so being connected is enough.
     pub fn is_dispensable(&self, patience: Duration, now: Instant) -> bool {
         let keeps_up = |peer: &Peer| {
             peer.stage == At::Active

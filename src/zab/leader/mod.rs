@@ -1,18 +1,27 @@
-//! A leader: opens an epoch, brings learners up, proposes, counts, commits (`Leader`, `LearnerHandler`).
+//! The leader's side of ZAB (ZooKeeper's `Leader` and `LearnerHandler`).
 //!
-//! Discovery: a quorum says which epochs it accepted, the next one is written and told, a quorum
-//! accepts it. Synchronisation: every learner is sent what it lacks, then NEWLEADER; a quorum of
-//! acknowledgements establishes the leader. Broadcast: proposals to every learner whose stream has
-//! begun, commits in order once a quorum holds them.
+//! A [`Leader`] is created when this member wins an election, and goes through the three phases of the ZAB
+//! paper:
+//!
+//! 1. **Discovery** (`discovery.rs`). A quorum reports the epochs that it has accepted. The leader chooses a
+//!    higher epoch, writes it to disk, and proposes it. A quorum accepts it.
+//! 2. **Synchronization** (`sync.rs`, `catch_up.rs`). Each learner is sent the part of the leader's history
+//!    that it lacks, followed by NEWLEADER. The leader is established once a quorum has acknowledged
+//!    NEWLEADER.
+//! 3. **Broadcast** (`broadcast.rs`). The leader proposes transactions, and commits them in order as soon as
+//!    a quorum has them on disk.
+//!
+//! A learner that connects later goes through the same exchange, but does not have to wait for a quorum.
 //!
 //! # Invariants
 //!
-//! * The epoch is greater than any that a quorum has accepted, and written before it is told.
-//! * A learner gets every proposal behind its sync stream, from the moment the stream is chosen.
-//! * A transaction is committed once a quorum of every configuration that counted when it was
-//!   proposed holds it durably; commits go in order and without a hole.
-//! * Nothing is proposed before the leader is established, nor after the epoch's last zxid.
-//! * The leader's own acknowledgement needs its own [`Durable`](crate::disk::Durable).
+//! * The new epoch is higher than the accepted epoch of every member of some quorum, and it is on disk before
+//!   it is sent.
+//! * Once a learner's sync stream has been chosen, the learner receives every later transaction.
+//! * A transaction is committed only when it is on disk on a quorum of each configuration that applies to it.
+//!   Commits are in zxid order and have no gaps.
+//! * Nothing is proposed before the leader is established, or after the last zxid of the epoch.
+//! * The leader counts itself towards a quorum only as far as its own log is [`Durable`].
 
 mod broadcast;
 mod catch_up;
@@ -50,120 +59,135 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use syncs::PendingSync;
 
-/// Epochs end with the sign of the zxid.
+/// The highest possible epoch. A higher one would make zxids negative.
 const LAST_EPOCH: u32 = i32::MAX as u32;
 
-/// What a leader has to know of the configuration.
+/// The settings that a leader needs.
 #[derive(Clone, Debug)]
 pub struct LeaderConfig {
-    /// Who this is.
+    /// The id of this member.
     pub me: ServerId,
-    /// tickTime.
+    /// `tickTime`.
     pub tick: Duration,
-    /// initLimit, ticks.
+    /// `initLimit`, in ticks.
     pub init_limit: u32,
-    /// syncLimit, ticks.
+    /// `syncLimit`, in ticks.
     pub sync_limit: u32,
     /// The time between two regular rounds of pings; at most half a tick.
     pub ping_interval: Duration,
-    /// `peerSilenceMs`; `None` leaves the detection of silence to syncLimit.
+    /// `peerSilenceMs`. If it is `None`, silence is detected only through `syncLimit`.
     pub silence: Option<Duration>,
-    /// Send every learner a snapshot (`forceSnapshotSync`).
+    /// `forceSnapshotSync`: whether every learner is sent a snapshot.
     pub force_snapshot: bool,
-    /// May learners be brought up from the log on disk (`snapshotSizeFactor` not negative)?
+    /// Whether learners may be synchronized from the log on disk (`snapshotSizeFactor` is not negative).
     pub from_log: bool,
-    /// `leader.maxConcurrentSnapSyncs`: observers beyond it are turned away.
+    /// `leader.maxConcurrentSnapSyncs`: an observer is rejected while this many learners are receiving a
+    /// snapshot.
     pub max_snap_syncs: usize,
-    /// `leader.maxConcurrentDiffSyncs`.
+    /// `leader.maxConcurrentDiffSyncs`: the same limit for learners that are synchronized without a snapshot.
     pub max_diff_syncs: usize,
-    /// The counter that no transaction has: the leader steps down before.
+    /// The first zxid counter that is never used. The leader steps down when it reaches this value.
     pub epoch_end: u32,
     /// `reconfigEnabled`.
     pub reconfig: bool,
-    /// `leader.maxTimeToWaitForEpoch`: how long a voter that looks again is no reason to give up.
+    /// `leader.maxTimeToWaitForEpoch`: if the leader still has no quorum after this time, it steps down as
+    /// soon as one of its supporters starts a new election.
     pub disloyal_after: Option<Duration>,
 }
 
-/// How far a leader is.
+/// The leader's progress through the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
-    /// Waits for a quorum of accepted epochs.
+    /// Discovery: waiting for a quorum to report its accepted epochs (FOLLOWERINFO).
     Gathering,
-    /// Writes the new epoch.
+    /// Discovery: writing the new epoch to `acceptedEpoch`.
     Accepting,
-    /// Waits for a quorum that accepts it.
+    /// Discovery: waiting for a quorum to accept the new epoch (ACKEPOCH).
     Proposing,
-    /// Waits for a quorum that has the history.
+    /// Synchronization: waiting for a quorum to acknowledge NEWLEADER.
     Synchronising,
-    /// Leads.
+    /// Broadcast: the leader is established.
     Serving,
-    /// Has stepped down: nothing leaves any more.
+    /// The leader has stepped down, and ignores all further input.
     Over,
 }
 
-/// A proposal that is not committed.
+/// A proposal that has not been committed yet.
 #[derive(Clone, Debug)]
 struct Outstanding {
     proposal: Proposal,
     proposed_at: Instant,
-    /// The configurations that counted when it was proposed.
+    /// The configurations in each of which this proposal needs a quorum.
     quorums: Quorums,
-    /// The configuration that comes into force with it.
+    /// Whether this is a reconfiguration, whose commit activates the proposed configuration.
     activates: bool,
 }
 
-/// One member's time as the leader.
+/// The state machine of a leader, from its election until it steps down.
+///
+/// The driver passes events to [`Leader::handle`], and calls [`Leader::timeout`] at the time returned by
+/// [`Leader::poll_timeout`]. After each call it drains [`Leader::poll_output`].
 #[derive(Clone, Debug)]
 pub struct Leader {
     config: LeaderConfig,
     quorums: Quorums,
     promises: Promises,
     stage: Stage,
+    /// The new epoch. It may still increase while the leader collects accepted epochs.
     epoch: u32,
     peers: Peers,
+    /// The latest committed transactions. The leader's initial history counts as committed.
     window: Window,
+    /// The uncommitted proposals, in zxid order.
     outstanding: VecDeque<Outstanding>,
+    /// The zxid of the last proposal, or the start of the epoch if an established leader has not proposed
+    /// anything yet.
     proposed: Zxid,
-    /// In the order of their admission.
+    /// The `sync` requests that have not been answered, in the order in which they were admitted.
     syncs: VecDeque<PendingSync>,
     responses: Responses,
-    /// Answers to revalidations in the same order, each with the transaction whose commit it follows.
+    /// The replies to session revalidations, also in order of admission. Each is sent after the commit of the
+    /// zxid stored with it.
     revalidations: VecDeque<(Zxid, LinkId, Revalidation)>,
-    /// Members whose epoch is known, and who accepted the new one.
+    /// The voters whose accepted epoch is known, including the leader.
     known: BTreeSet<ServerId>,
+    /// The voters that have accepted the new epoch, including the leader.
     accepted_by: BTreeSet<ServerId>,
-    /// Members with a vote that wanted this one to lead.
+    /// The members that voted for this leader in the election.
     supporters: BTreeSet<ServerId>,
-    /// Since when it leads.
+    /// When this member was elected.
     begun: Instant,
-    /// Is the end of the stage: a quorum has to come before.
+    /// Deadline for reaching a quorum in the current stage.
     stage_ends: Instant,
     next_half_tick: Instant,
+    /// Alternates with every half tick, so that the quorum is checked once per tick.
     whole_tick: bool,
     missed_quorum: bool,
     rounds: Rounds,
-    /// For how long no quorum has been heard. It starts with the first answer of a follower that is an Oxkeeper.
+    /// Measures for how long the leader has not heard from a quorum. It starts with the first answer of a
+    /// follower that is an Oxkeeper server.
     quorum_silence: Option<SilenceTimer>,
-    /// Something changed that may let proposals be committed.
+    /// Set when something has changed that may allow a commit. `poll_output` then applies the commit rule.
     stale: bool,
     hand_over: Option<HandOver>,
-    /// While writes are paused: what learners have asked for meanwhile.
+    /// While writes are paused, holds the requests that learners have sent in the meantime.
     paused: Option<Vec<LeaderOutput>>,
-    /// No learner takes this leader beyond it.
+    /// The highest epoch that this leader may choose. A learner that would force a higher one is rejected.
     last_epoch: u32,
-    /// When it was told something last.
+    /// The time of the latest input.
     now: Instant,
-    /// Bytes of all that it ever proposed.
+    /// The total size of all proposals so far, in bytes.
     written: u64,
     pace: Pace,
     flow: FlowControl,
-    /// Counts changes of who follows and of what counts.
+    /// Incremented whenever the set of synchronized voters or the configurations may have changed.
     electorate: u64,
     out: VecDeque<LeaderOutput>,
 }
 
 impl Leader {
-    /// Begins to lead, with the whole durable log as initial history: `window` ends where it ends.
+    /// Starts the discovery phase. The whole durable log is the leader's initial history, so `window` must
+    /// end where the log ends.
     pub fn new(
         config: LeaderConfig,
         quorums: Quorums,
@@ -207,11 +231,12 @@ impl Leader {
             out: VecDeque::new(),
             config,
         };
+        // The leader may be a quorum by itself.
         leader.gather(now);
         leader
     }
 
-    /// Takes one input.
+    /// Handles one input.
     pub fn handle(&mut self, input: LeaderInput, now: Instant) {
         if self.stage == Stage::Over {
             return;
@@ -233,81 +258,86 @@ impl Leader {
         }
     }
 
-    /// How far learners that join may lag.
+    /// Sets how far learners may lag.
     pub fn set_pace(&mut self, pace: Pace) {
         self.pace = pace;
     }
 
-    /// Later epochs belong to another site.
+    /// Sets the highest epoch that this leader may choose. With two sites, higher epochs belong to the other
+    /// site.
     pub fn set_last_epoch(&mut self, last: u32) {
-        invariant!(self.epoch <= last, "the epoch {} lies behind the last one, {last}", self.epoch);
+        invariant!(self.epoch <= last, "epoch {} is higher than the last allowed epoch, {last}", self.epoch);
         self.last_epoch = last;
     }
 
-    /// The next output.
+    /// Takes the next output.
     pub fn poll_output(&mut self) -> Option<LeaderOutput> {
+        // The commit rule runs only when the output queue is empty, so a whole batch of acknowledgements is
+        // evaluated in one pass.
         if self.out.is_empty() && std::mem::take(&mut self.stale) {
             self.commit_ready();
         }
         self.out.pop_front()
     }
 
-    /// The epoch that is led, or will be.
+    /// The epoch that this leader leads, or is trying to establish.
     pub fn epoch(&self) -> u32 {
         self.epoch
     }
 
-    /// Is the leader established?
+    /// Whether the leader is established.
     pub fn is_serving(&self) -> bool {
         self.stage == Stage::Serving
     }
 
-    /// The configurations that count now.
+    /// The configurations in each of which a new proposal needs a quorum.
     pub fn quorums(&self) -> &Quorums {
         &self.quorums
     }
 
-    /// Last committed transaction.
+    /// The zxid of the last committed transaction.
     pub fn committed(&self) -> Zxid {
         self.window.end()
     }
 
-    /// Learners that have been told to serve: who they are, whether they observe, how far they are.
+    /// The learners that have been sent UPTODATE. Each item is the link, the server id, whether the learner
+    /// is an observer, and the last zxid that it has acknowledged.
     pub fn learners(&self) -> impl Iterator<Item = (LinkId, ServerId, bool, Zxid)> {
         self.peers.active().map(|(link, p)| (link, p.server, p.observer, p.acked))
     }
 
-    /// The learner's stream: is a snapshot part of it, and how many of its kind are under way? `None` when
-    /// none is.
+    /// If the learner on `link` is synchronizing, returns whether it gets a snapshot, and how many learners
+    /// are synchronizing in the same way.
     pub fn sync_of(&self, link: LinkId) -> Option<(bool, usize)> {
         let peer = self.peers.get(link).filter(|p| p.stage == peers::Stage::Syncing)?;
         Some((peer.snapshot, self.peers.syncing(peer.snapshot)))
     }
 
-    /// Streams under way, with or without a snapshot.
+    /// The number of learners that are synchronizing with a snapshot (if `snapshot` is true) or without one.
     pub fn syncs(&self, snapshot: bool) -> usize {
         self.peers.syncing(snapshot)
     }
 
-    /// A learner with a vote that acknowledges proposals, and what it holds as far as it has said.
+    /// If `link` belongs to a follower that has acknowledged NEWLEADER, returns its id and the last zxid that
+    /// it has acknowledged.
     pub fn acked(&self, link: LinkId) -> Option<(ServerId, Zxid)> {
         let peer = self.peers.get(link).filter(|p| p.stage >= peers::Stage::Synced && !p.observer)?;
         Some((peer.server, peer.acked))
     }
 
-    /// Voters, the leader included, that would form a quorum with these if they hold the same:
-    /// who is up to date as far as the leader knows.
+    /// The members that are known to be in sync: the leader, and the followers that have been sent UPTODATE.
     pub fn synced(&self) -> BTreeSet<ServerId> {
         let with_vote = self.peers.active().filter(|(_, p)| !p.observer).map(|(_, p)| p.server);
         with_vote.chain([self.config.me]).collect()
     }
 
-    /// Ends: what was committed of late, then what was proposed and is not committed.
+    /// Consumes the leader. Returns the recently committed transactions and the uncommitted proposals that
+    /// follow them.
     pub fn into_history(self) -> (Window, VecDeque<Proposal>) {
         (self.window, self.outstanding.into_iter().map(|o| o.proposal).collect())
     }
 
-    /// The phase, as ZooKeeper names it.
+    /// The name of the current phase, as ZooKeeper reports it.
     pub fn phase_name(&self) -> &'static str {
         match self.stage {
             Stage::Gathering | Stage::Accepting | Stage::Proposing => "discovery",
@@ -316,34 +346,36 @@ impl Leader {
         }
     }
 
-    /// Every learner's connection.
+    /// The links of all connected learners.
     pub fn links(&self) -> Vec<LinkId> {
         self.peers.iter().map(|(link, _)| link).collect()
     }
 
-    /// Takes a learner that has answered, directly or through a relay, and the time of the ping that it answered.
+    /// Takes one learner that has answered a ping, directly or through a relay, together with the time at
+    /// which that ping was sent, if known.
     pub fn pop_response(&mut self) -> Option<(ServerId, Option<Instant>)> {
         self.responses.pop()
     }
 
-    /// Syncs that wait for a commit or for a round of pings.
+    /// The number of `sync` requests that are waiting for a commit or for a round of pings.
     pub fn pending_syncs(&self) -> usize {
         self.syncs.len()
     }
 
-    /// Other configurations count from now on: for what is proposed next.
+    /// Replaces the configurations that apply to future proposals. Outstanding proposals keep theirs.
     pub fn set_quorums(&mut self, quorums: Quorums) {
         self.quorums = quorums;
         self.electorate += 1;
         self.stale = true;
     }
 
-    /// Another number whenever [`Leader::synced`] or [`Leader::quorums`] may be others.
+    /// A counter that is incremented whenever [`Leader::synced`] or [`Leader::quorums`] may have changed.
     pub fn electorate(&self) -> u64 {
         self.electorate
     }
 
-    /// Answers a learner's revalidation directly after the commit of `after`. The rules of [`Leader::sync`] apply.
+    /// Sends the reply to a learner's session revalidation directly after the commit of `after`. The rules of
+    /// [`Leader::sync`] apply.
     pub fn revalidated(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
         self.revalidations.push_back((after, link, answer));
         self.answer_revalidations();
@@ -363,6 +395,8 @@ impl Leader {
         }
     }
 
+    /// Dispatches a packet according to the stage of its sender. A protocol violation closes only that
+    /// learner's connection.
     fn packet(&mut self, link: LinkId, packet: Packet, now: Instant) {
         self.peers.heard(link, now);
         let Some(stage) = self.peers.stage(link) else { return };
@@ -372,7 +406,7 @@ impl Leader {
             peers::Stage::Syncing => self.newleader_acked(link, &packet, now),
             peers::Stage::Synced | peers::Stage::Active => self.hear_learner(link, packet, now),
             peers::Stage::Introduced | peers::Stage::Waiting | peers::Stage::Finding => {
-                Err(format!("{:?} before it was asked for anything", packet.kind))
+                Err(format!("the learner sent {:?} while it should have been waiting for the leader", packet.kind))
             }
         };
         if let Err(why) = done {
@@ -396,6 +430,7 @@ impl Leader {
         self.forget(link);
     }
 
+    /// Drops everything that was waiting for a closed link.
     fn forget(&mut self, link: LinkId) {
         self.electorate += 1;
         self.syncs.retain(|sync| sync.origin != SyncOrigin::Learner(link));
@@ -415,7 +450,7 @@ impl Leader {
         self.step_down(why);
     }
 
-    /// Whether this leader has stepped down because it did not hear a quorum.
+    /// Whether this leader has stepped down because it did not hear from a quorum.
     pub fn missed_quorum(&self) -> bool {
         self.missed_quorum
     }
@@ -424,7 +459,7 @@ impl Leader {
         self.peers.get_mut(link)
     }
 
-    /// Proof of the end of the own log.
+    /// The last zxid that is on disk in the leader's own log.
     fn own_end(&self) -> Durable<Zxid> {
         self.promises.last
     }

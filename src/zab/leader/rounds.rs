@@ -1,8 +1,11 @@
 //! Numbered rounds of pings, by which a leader confirms that it still leads.
 //!
-//! A follower answers pings only while it follows, and a new leader needs a quorum that has left the old one. So once a
-//! quorum has answered a round, no other leader was established before that round was sent. Rounds begin at regular
-//! intervals, and on request. [`crate::zab::answers`] explains how learners get to know the result.
+//! A follower answers pings only while it follows this leader, and a new leader needs a quorum that has left
+//! the old one. So once a quorum has answered a round, it is certain that no later leader was established
+//! before that round was sent. Such a round is *confirmed*.
+//!
+//! Rounds begin at regular intervals, and on request. `zab/answers.rs` explains how learners are informed of
+//! the result.
 
 use super::peers::{Peer, Stage as At};
 use super::{Leader, Stage};
@@ -11,11 +14,11 @@ use crate::types::{Instant, LinkId, ServerId};
 use crate::zab::SilenceTimer;
 use std::collections::VecDeque;
 
-/// A round that a quorum of every configuration that counts has answered.
+/// A round that a quorum has answered. During a reconfiguration, that is a quorum of both configurations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ConfirmedRound {
     pub round: Round,
-    /// When the round began. Its pings left at this time or later.
+    /// When the round began. Its pings were sent at this time or later.
     pub sent: Instant,
 }
 
@@ -25,7 +28,7 @@ enum Extra {
     #[default]
     Idle,
     InFlight(Round),
-    /// Another round begins as soon as this one is confirmed.
+    /// This round is in flight, and another one begins as soon as it is confirmed.
     Queued(Round),
 }
 
@@ -33,7 +36,8 @@ enum Extra {
 pub(super) struct Rounds {
     /// The last round that has begun.
     last: Round,
-    /// The rounds after the confirmed one, and when each began. A leader without a quorum steps down, which bounds them.
+    /// The rounds after the confirmed one, with their start times. The list is bounded, because a leader
+    /// without a quorum steps down.
     unconfirmed: VecDeque<(Round, Instant)>,
     confirmed: Option<ConfirmedRound>,
     extra: Extra,
@@ -49,15 +53,17 @@ impl Rounds {
 }
 
 impl Leader {
-    /// Asks for a round that begins no earlier than this call, and returns its number.
+    /// Requests a round that begins no earlier than this call, and returns its number.
     ///
-    /// It begins at once, unless a requested round is in flight. In that case all callers share the next one.
+    /// The round begins immediately, unless a requested round is already in flight. In that case all callers
+    /// share the next one.
     pub fn request_round(&mut self, now: Instant) -> Round {
         let round = self.rounds.upcoming();
         match self.rounds.extra {
             _ if self.stage != Stage::Serving => {}
             Extra::Idle => {
                 self.rounds.extra = Extra::InFlight(round);
+                // Observers do not count towards a quorum, so a requested round skips them.
                 self.begin_round(now, |peer| !peer.observer);
             }
             Extra::InFlight(current) | Extra::Queued(current) => self.rounds.extra = Extra::Queued(current),
@@ -65,24 +71,27 @@ impl Leader {
         round
     }
 
-    /// The last round that a quorum has answered. It is [`Round::NEWLEADER`] when the leader begins to serve.
+    /// The last round that a quorum has answered. It is [`PingRound::NEWLEADER`] when the leader has just
+    /// been established.
     pub fn confirmed_round(&self) -> Option<ConfirmedRound> {
         self.rounds.confirmed
     }
 
-    /// A time at or after which each member of a quorum still followed this leader. `None` until it is established.
+    /// A time at or after which each member of some quorum still followed this leader. It is `None` until the
+    /// leader is established.
     pub fn confirmed(&self) -> Option<Instant> {
         self.rounds.confirmed.map(|confirmed| confirmed.sent)
     }
 
-    /// The acknowledgements of NEWLEADER are the first confirmation. Each was sent after its learner's stream began.
+    /// Records the ACKs of NEWLEADER as the first confirmed round. Each ACK was sent after that learner's
+    /// sync stream began, so the earliest of those start times is a safe lower bound.
     pub(super) fn confirm_establishment(&mut self, now: Instant) {
         let followers = self.peers.iter().filter(|(_, peer)| peer.stage >= At::Synced && !peer.observer);
         let sent = followers.map(|(_, peer)| peer.begun).min().unwrap_or(now);
         self.rounds.confirmed = Some(ConfirmedRound { round: Round::NEWLEADER, sent });
     }
 
-    /// Pings all learners that serve.
+    /// Pings all learners that have been sent UPTODATE.
     pub(super) fn begin_regular_round(&mut self, now: Instant) {
         self.rounds.next_regular = now + self.config.ping_interval;
         self.begin_round(now, |_| true);
@@ -93,7 +102,7 @@ impl Leader {
         self.rounds.last = round;
         self.rounds.unconfirmed.push_back((round, now));
         if let Extra::Queued(_) = self.rounds.extra {
-            // This is the round that the waiting callers were promised.
+            // This is the round whose number `request_round` returned to the waiting callers.
             self.rounds.extra = Extra::InFlight(round);
         }
         let links: Vec<LinkId> =
@@ -114,7 +123,9 @@ impl Leader {
         self.send(link, ping.to_packet());
     }
 
+    /// Records a learner's answer to a ping.
     pub(super) fn handle_pong(&mut self, link: LinkId, pong: Pong, now: Instant) {
+        // An answer to a round that has not begun is invalid, and must not confirm that round in advance.
         let Some(peer) = self.peers.get_mut(link).filter(|_| pong.round <= self.rounds.last) else { return };
         peer.answers.record(pong, self.rounds.upcoming());
         if pong.is_native && !peer.observer {
@@ -125,14 +136,17 @@ impl Leader {
         }
     }
 
+    /// Confirms the rounds that a quorum has answered, and starts the next requested round if one is waiting.
     fn count_answers(&mut self, now: Instant) {
         let Some(answered) = self.answered_by_quorum() else { return };
         let count = self.rounds.unconfirmed.partition_point(|(round, _)| *round <= answered);
         let Some((round, sent)) = self.rounds.unconfirmed.drain(..count).next_back() else { return };
         self.rounds.confirmed = Some(ConfirmedRound { round, sent });
+        // Pending syncs may be waiting for this confirmation.
         self.stale = true;
 
-        // A learner that has just joined needs its first confirmation before it answers clients.
+        // A learner that has just joined cannot reply to clients before its first confirmation, so it is sent
+        // one right away.
         let mut newcomers = Vec::new();
         for (link, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.stage == At::Active) {
             if peer.answers.confirm(round) {
@@ -150,7 +164,7 @@ impl Leader {
         }
     }
 
-    /// The highest round that a quorum has answered. An answer to a round also stands for all earlier ones.
+    /// The highest round that a quorum has answered. An answer to a round also counts for all earlier ones.
     fn answered_by_quorum(&self) -> Option<Round> {
         let followers = self.peers.active().filter(|(_, peer)| !peer.observer);
         let mut answers: Vec<(Round, ServerId)> =

@@ -1,14 +1,23 @@
-//! The leader's synchronisation: streams to learners, NEWLEADER, UPTODATE.
+//! The leader's synchronization phase (phase 2 of the ZAB paper), in which the learners adopt the leader's
+//! history.
+//!
+//! 1. The leader sends each learner a sync stream (DIFF, TRUNC or SNAP, and the missing transactions),
+//!    followed by NEWLEADER. Together these correspond to the paper's NEWLEADER.
+//! 2. The learner writes the history and then `currentEpoch` to disk, and acknowledges NEWLEADER (ACK-LD).
+//! 3. Once a quorum has done so, the leader is established and sends UPTODATE (COMMIT-LD).
+//!
+//! For the client request called `sync`, see `syncs.rs`.
 //!
 //! # Invariants
 //!
-//! * From the moment a stream is chosen every proposal goes to its learner, whether it has
-//!   acknowledged anything or not: none is lost to one that joins. Behind a snapshot or a stretch of the log it goes
-//!   there later (`catch_up`).
-//! * A stream ends with everything that is committed when it is chosen, and then, for voters,
-//!   everything proposed.
-//! * What comes from the log on disk is durable here.
-//! * UPTODATE leaves only after a quorum, in every configuration that counts, acknowledged NEWLEADER.
+//! * From the moment a sync stream is chosen, the learner gets every new transaction, even before it has
+//!   acknowledged anything. After a snapshot or a range of the log, it may get them with a delay (see
+//!   `catch_up.rs`).
+//! * A sync stream contains everything that is committed when it is chosen. For a follower, the outstanding
+//!   proposals come next.
+//! * Only transactions that are on the leader's disk are read from the log.
+//! * UPTODATE is sent only after a quorum has acknowledged NEWLEADER. During a reconfiguration, that is a
+//!   quorum of both configurations.
 
 use super::peers::{Feed, Stage as At};
 use super::{Leader, LeaderOutput, Stage};
@@ -22,7 +31,8 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 
 impl Leader {
-    /// Chooses the learner's stream, from memory if that is enough.
+    /// Starts to synchronize a learner. If the in-memory window is not enough to choose the mode, the log on
+    /// disk is searched first.
     pub(super) fn begin_sync(&mut self, link: LinkId, now: Instant) {
         let from_log = self.peers.trusts_log(link) && self.config.from_log;
         let Some(peer) = self.peers.get_mut(link) else { return };
@@ -39,14 +49,19 @@ impl Leader {
         }
     }
 
+    /// Continues `begin_sync` with the result of the search in the log.
     pub(super) fn found(&mut self, link: LinkId, view: &LogView, now: Instant) {
         let Some(peer) = self.peers.get(link).filter(|p| p.stage == At::Finding) else { return };
         self.stream(link, choose_by_log(peer.last, view), view.floor, now);
     }
 
-    /// Queues the stream, and NEWLEADER unless the stream takes long. `floor`: where reading the log on disk begins.
+    /// Queues a learner's sync stream. NEWLEADER follows immediately, unless the learner has to catch up
+    /// after a long transfer.
+    ///
+    /// If the log on disk was searched, `floor` is the zxid after which it has to be read.
     fn stream(&mut self, link: LinkId, mut choice: Choice, floor: Option<Zxid>, now: Instant) {
-        // The log is read up to where the window begins: what is not durable there is not readable.
+        // The log has to supply everything up to the start of the window. If the leader's disk has not got
+        // that far, only a snapshot is possible.
         if floor.is_some() && *self.own_end().get() < self.window.start() {
             choice = Choice::Snapshot;
         }
@@ -69,7 +84,9 @@ impl Leader {
                 self.send(link, newleader);
             }
         }
-        // Before it serves nobody writes: there is nothing to catch up with.
+        // Transactions that are committed during a long transfer are not queued, but are sent from the log
+        // afterwards. A leader that is not established accepts no writes, so in that case there is nothing to
+        // catch up with.
         let long = (snapshot || from_log) && self.stage == Stage::Serving;
         let end = self.window.end();
         let Some(peer) = self.peers.get_mut(link) else { return };
@@ -87,23 +104,29 @@ impl Leader {
         }
     }
 
+    /// Builds the NEWLEADER packet. Its zxid is the new epoch with counter 0, and its payload is the newest
+    /// configuration.
     pub(super) fn newleader(&self) -> Packet {
         let text = Bytes::copy_from_slice(self.quorums.newest().text().as_bytes());
         Packet::with(PacketKind::NewLeader, Zxid::new(self.epoch, 0), text)
     }
 
-    /// Observers beyond the limit come later; voters are brought up always, and are counted.
+    /// Rejects an observer if too many learners are already synchronizing. It will reconnect later. Followers
+    /// count towards the limit, but are never rejected.
     fn throttle(&self, link: LinkId, snapshot: bool) -> Result<(), String> {
         let limit = if snapshot { self.config.max_snap_syncs } else { self.config.max_diff_syncs };
         let observer = self.peers.get(link).is_some_and(|p| p.observer);
         if observer && self.peers.syncing(snapshot) >= limit {
-            return Err(format!("{limit} learners are being brought up already"));
+            return Err(format!("too many learners are synchronizing at the same time (the limit is {limit})"));
         }
         Ok(())
     }
 
-    /// The acknowledgement of NEWLEADER. Followers of ZooKeeper 3.5.10 to 3.9.0 may acknowledge proposals that are under
-    /// way before it (ZOOKEEPER-4685).
+    /// Handles a packet from a synchronizing learner, which is normally the ACK of NEWLEADER (ACK-LD in the
+    /// paper).
+    ///
+    /// Followers that run ZooKeeper 3.5.10 to 3.9.0 may acknowledge outstanding proposals first
+    /// (ZOOKEEPER-4685).
     pub(super) fn newleader_acked(
         &mut self,
         link: LinkId,
@@ -113,38 +136,46 @@ impl Leader {
         let Some(peer) = self.peers.get_mut(link) else { return Ok(()) };
         let proposed = packet.zxid.counter() != 0 && packet.zxid <= self.proposed;
         if packet.kind == PacketKind::Ack && peer.newleader && proposed {
-            // It is durable there. It counts once the learner has adopted the epoch.
+            // The proposal is on the follower's disk, so record the ACK. The commit rule ignores it until the
+            // follower has acknowledged NEWLEADER.
             peer.holds(packet.zxid, now);
             return Ok(());
         }
         if packet.kind != PacketKind::Ack || !peer.newleader || packet.zxid != Zxid::new(self.epoch, 0) {
-            return Err(format!("{:?} {} instead of the ACK of NEWLEADER", packet.kind, packet.zxid));
+            return Err(format!("expected the ACK of NEWLEADER, but received {:?} {}", packet.kind, packet.zxid));
         }
         if peer.is_live() {
             self.has_joined(link, now);
         } else {
-            // UPTODATE lets it serve clients: not before it has what they wrote.
+            // The learner has fallen behind since NEWLEADER. UPTODATE would let it serve clients, so it has
+            // to catch up first.
             peer.adopted = true;
             self.catch_up(link);
         }
         Ok(())
     }
 
-    /// The learner has the history that its stream brought, and the epoch.
+    /// Marks a learner as synchronized. It has the leader's history and the new `currentEpoch` on disk, so a
+    /// follower's ACKs count from now on.
     pub(super) fn has_joined(&mut self, link: LinkId, now: Instant) {
         let Some(peer) = self.peers.get_mut(link) else { return };
         let end = peer.synced_to;
         peer.stage = At::Synced;
         peer.answers.record_newleader(self.rounds.upcoming());
         self.responses.record_join(peer.server);
+        // The ACK of NEWLEADER covers all committed transactions in the sync stream.
         peer.holds(end, now);
         let acked = peer.acked;
+        // The follower has been sent the outstanding proposals. Start the `syncLimit` timer for the first one
+        // that it has not acknowledged.
         let first = self.outstanding.iter().find(|o| o.proposal.zxid > acked);
         if let (Some(first), false) = (first, peer.observer) {
             peer.proposed(first.proposal.zxid, now);
             peer.sent = self.proposed;
         }
         if self.stage == Stage::Serving {
+            // The leader is already established, so a late learner gets UPTODATE at once. ACKs that it sent
+            // earlier may complete a quorum now.
             self.up_to_date(link);
             self.begin_regular_round(now);
             self.stale = true;
@@ -153,18 +184,25 @@ impl Leader {
         }
     }
 
+    /// Continues once the leader's own `currentEpoch` is on disk.
     pub(super) fn own_current(&mut self, epoch: Durable<u32>, now: Instant) {
         self.promises.current = epoch;
         self.establish(now);
     }
 
-    /// A quorum of every configuration that counts has the initial history: lead.
+    /// Establishes the leader and starts the broadcast phase, once a quorum has acknowledged NEWLEADER.
+    ///
+    /// This commits the leader's whole initial history, including proposals of earlier epochs that were never
+    /// committed there. A quorum now has that history on disk with the new `currentEpoch`. Every later
+    /// discovery quorum contains one of these members, so every later leader's history starts with this one.
     fn establish(&mut self, now: Instant) {
         if self.stage != Stage::Synchronising {
             return;
         }
         let synced = self.peers.iter().filter(|(_, p)| p.stage >= At::Synced && !p.observer);
         let mut have: BTreeSet<_> = synced.map(|(_, p)| p.server).collect();
+        // The leader counts only once its own `currentEpoch` is on disk. It has to be part of the quorum,
+        // because it is about to log transactions of the new epoch.
         if *self.promises.current.get() == self.epoch {
             have.insert(self.config.me);
         }
@@ -174,6 +212,7 @@ impl Leader {
             return;
         }
         self.stage = Stage::Serving;
+        // The first proposal of the epoch has counter 1.
         self.proposed = Zxid::new(self.epoch, 0);
         self.whole_tick = false;
         self.next_half_tick = now + self.config.tick / 2;
@@ -186,11 +225,12 @@ impl Leader {
         if leads_on {
             self.begin_regular_round(now);
         } else {
-            self.step_down("the new configuration gives the leadership to another member");
+            self.step_down("the new configuration designates another member as leader");
         }
     }
 
-    /// With the establishment the last seen configuration comes into force. Does this member lead it?
+    /// Activates the proposed configuration, if there is one, because establishing the leader has committed
+    /// it. Returns whether this member can remain the leader, which requires it to be a voter.
     fn activate_seen(&mut self) -> bool {
         let Some(next) = self.quorums.next().cloned() else { return true };
         let ensemble = Box::new(next.ensemble().clone());
@@ -199,8 +239,9 @@ impl Leader {
         self.quorums.votes(self.config.me)
     }
 
+    /// Sends UPTODATE (COMMIT-LD in the paper), which allows the learner to serve clients.
     fn up_to_date(&mut self, link: LinkId) {
-        invariant!(self.stage == Stage::Serving, "{link} is to serve before a quorum has the history");
+        invariant!(self.stage == Stage::Serving, "UPTODATE is about to be sent on {link} before the leader is established");
         if let Some(peer) = self.peers.get_mut(link) {
             peer.stage = At::Active;
             self.electorate += 1;

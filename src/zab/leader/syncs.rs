@@ -1,46 +1,54 @@
-//! The answers to `sync`.
+//! Answers the `sync` requests of clients. For the synchronization of learners, see `sync.rs`.
 //!
-//! A read after a sync must see every write that was acknowledged before the sync was sent. This leader's commits are
-//! covered by answering after the last transaction that was admitted before the sync. A later leader's are covered by
-//! proving that there was none when the sync arrived: a new leader needs a quorum that has left this one, so it is enough
-//! that a quorum responds to something that was sent after the sync arrived. No clock is involved.
+//! A read after a `sync` must see every write that was acknowledged before the `sync` was sent. There are two
+//! kinds of such writes:
 //!
-//! That something is a round of pings, which all waiting syncs share, or a later proposal if its acknowledgements come
-//! first. A sync therefore never has to delay a commit in order to keep its place among the answers of its link.
+//! * Writes committed by this leader. They are covered by answering the `sync` after the commit of the last
+//!   transaction that was admitted before it.
+//! * Writes committed by a later leader. They are ruled out by proving that no later leader existed when the
+//!   `sync` arrived. A new leader needs a quorum that has left this one, so it is enough that a quorum
+//!   responds to a message that was sent after the `sync` arrived. No clock is involved.
+//!
+//! That message is either a round of pings, which all waiting syncs share, or a later proposal, if its ACKs
+//! arrive first. A commit therefore never has to wait for an earlier `sync` in order to keep the replies on a
+//! link in order.
 
 use super::{Leader, LeaderOutput};
 use crate::peer::{Packet, PacketKind, Round};
 use crate::types::{Instant, LinkId, Zxid, invariant, mutant};
 
-/// Where the client of a sync is connected.
+/// Where the client that sent a `sync` is connected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SyncOrigin {
+    /// The client is connected to the leader itself.
     Leader,
-    /// At this learner, or at an observer behind it.
+    /// The client is connected to this learner, or to an observer that this learner serves.
     Learner(LinkId),
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PendingSync {
     pub origin: SyncOrigin,
-    /// The last transaction that was admitted before it.
+    /// The last transaction that was admitted before the sync.
     after: Zxid,
-    /// The round that a quorum has to answer, unless `linearizableSync` is off.
+    /// The round that a quorum has to answer, or `None` if `linearizableSync` is off.
     round: Option<Round>,
 }
 
 impl Leader {
-    /// Answers a sync when `after`, the last transaction that was admitted before it, is committed and a quorum has
-    /// confirmed this leader.
+    /// Queues a sync. It is answered when `after`, the last transaction that was admitted before it, is
+    /// committed and a quorum has confirmed this leader.
     ///
-    /// The caller passes syncs in the order of their admission, and before it polls for output again. If `after` was
-    /// never proposed, because the leadership is ending, the sync is never answered, just like that transaction.
+    /// The caller must pass syncs in the order of their admission, and before it polls for output again. If
+    /// `after` is never proposed, because the leader is stepping down, then neither that transaction nor the
+    /// sync is answered.
     pub fn sync(&mut self, origin: SyncOrigin, after: Zxid, now: Instant) {
         let round = (!mutant::on("sync-unconfirmed")).then(|| self.request_round(now));
         self.queue_sync(PendingSync { origin, after, round });
     }
 
-    /// Like [`Leader::sync`], but without the confirmation, as in ZooKeeper. A deposed leader answers these too.
+    /// Like [`Leader::sync`], but without the confirmation by a quorum, as in ZooKeeper. A leader that has
+    /// been replaced without noticing still answers such a sync.
     pub fn sync_unconfirmed(&mut self, origin: SyncOrigin, after: Zxid) {
         self.queue_sync(PendingSync { origin, after, round: None });
     }
@@ -49,7 +57,7 @@ impl Leader {
         let committed = self.window.end();
         invariant!(
             committed <= sync.after,
-            "{committed} is committed before a sync that follows {}",
+            "{committed} is already committed, but a sync that was admitted after {} has not been answered",
             sync.after
         );
         if mutant::on("sync-after-later-proposals") {
@@ -61,6 +69,8 @@ impl Leader {
 
     /// Answers the confirmed syncs for which every earlier transaction is committed.
     pub(super) fn answer_syncs(&mut self) {
+        // A sync that needs no confirmation has the round `None`, which compares lower than any confirmed
+        // round.
         while let Some(sync) = self.syncs.front()
             && self.has_committed(sync.after)
             && sync.round <= self.confirmed_round().map(|confirmed| confirmed.round)
@@ -69,7 +79,8 @@ impl Leader {
         }
     }
 
-    /// A quorum has acknowledged `proposal`, whose commit is sent next. That confirms the syncs that were admitted before.
+    /// Answers the syncs that were admitted before `proposal`, whose commit is about to be sent. The proposal
+    /// was sent after those syncs arrived, so its quorum of ACKs confirms them.
     pub(super) fn answer_syncs_before(&mut self, proposal: Zxid) {
         if mutant::on("commit-overtakes-unconfirmed-sync") || mutant::on("sync-after-later-commits") {
             return;

@@ -1,8 +1,8 @@
-//! The learner's broadcast: logs, acknowledges and commits what the leader sends.
+//! The learner's broadcast phase (phase 3 of the ZAB paper).
 //!
-//! # Invariants
-//!
-//! * See the module above.
+//! A follower logs each PROPOSAL, sends an ACK once it is on disk, and applies it when the COMMIT arrives. An
+//! observer receives only committed transactions, in INFORM packets. The synchronization phase uses the same
+//! functions for the transactions that it receives. The invariants are listed in the parent module.
 
 use super::relay::Relay;
 use super::sync::proposal;
@@ -14,8 +14,11 @@ use crate::zab::types::Proposal;
 use crate::zab::window::follows;
 
 impl Learner {
+    /// Handles a packet from the leader after UPTODATE.
     pub(super) fn in_service(&mut self, packet: Packet) -> Result<(), String> {
         match packet.kind {
+            // Observers take no part in the vote on a proposal, and ignore these packets as they do in
+            // ZooKeeper.
             PacketKind::Proposal if self.config.observer => Ok(()),
             PacketKind::Commit | PacketKind::CommitAndActivate if self.config.observer => Ok(()),
             PacketKind::Proposal => self.append(proposal(&packet)?),
@@ -42,26 +45,33 @@ impl Learner {
                 match self.relay.as_mut().and_then(Relay::sync_answered) {
                     Some(link) => self.answer_observer(link, packet),
                     None => {
+                        // The client must see everything that was committed before the leader answered, so
+                        // those commits have to be output first.
                         self.tell_committed();
                         self.out.push_back(LearnerOutput::Synced);
                     }
                 }
                 Ok(())
             }
-            other => Err(format!("{other:?} in service")),
+            other => Err(format!("the leader sent an unexpected {other:?} packet during broadcast")),
         }
     }
 
-    /// Logs the next transaction.
+    /// Appends the next transaction to the log. A follower acknowledges it later, when the disk reports it as
+    /// durable.
     pub(super) fn append(&mut self, proposal: Proposal) -> Result<(), String> {
         let zxid = proposal.zxid;
         if zxid.epoch() > self.epoch {
-            return Err(format!("{zxid} is of a later epoch than the leader's, {}", self.epoch));
+            return Err(format!("the leader sent {zxid}, which belongs to a later epoch than its own epoch {}", self.epoch));
         }
+        // ZAB relies on every history being a gapless prefix of a leader's history. Only then does an ACK, or
+        // a zxid in a vote, cover all earlier transactions too.
         if !follows(self.last, zxid) && !mutant::on("hole-logged") {
-            return Err(format!("{zxid} does not follow {}, the last one here", self.last));
+            return Err(format!("the leader sent {zxid}, which does not directly follow the last local transaction, {}", self.last));
         }
         self.last = zxid;
+        // A configuration applies from the moment it is proposed, because the leader may commit it and fail
+        // before this member learns of the commit. The next election then needs both quorums.
         if self.config.reconfig
             && let Some(ensemble) = proposal.configuration()
         {
@@ -81,8 +91,9 @@ impl Learner {
         Ok(())
     }
 
-    /// Acknowledges what is durable, one by one, once the leader may take it.
+    /// Sends one ACK for each proposal that has reached the disk (ACK in the paper).
     pub(super) fn acknowledge(&mut self) {
+        // The leader expects the ACK of NEWLEADER first, so ACKs of proposals are held back until then.
         if matches!(self.stage, Stage::Waiting | Stage::Serving) {
             self.acknowledge_upto(*self.promises.last.get());
         }
@@ -92,28 +103,32 @@ impl Learner {
         while let Some(zxid) = self.to_ack.front().copied().filter(|z| *z <= durable) {
             self.to_ack.pop_front();
             let synced = *self.promises.last.get();
-            invariant!(zxid <= synced, "{zxid} is acknowledged, and the log is synced up to {synced}");
+            invariant!(zxid <= synced, "{zxid} is about to be acknowledged, but the log is synced only up to {synced}");
             self.send(Packet::bare(PacketKind::Ack, zxid));
         }
     }
 
-    /// The oldest transaction that is not committed is.
+    /// Handles the COMMIT of `zxid`, which must be the oldest uncommitted proposal.
     pub(super) fn commit(&mut self, zxid: Zxid) -> Result<(), String> {
         self.commit_as(zxid, None)
     }
 
-    /// The same; `designated`: a reconfiguration, and who leads from here on.
+    /// Like `commit`. For a reconfiguration, `designated` is the leader of the new configuration.
     fn commit_as(&mut self, zxid: Zxid, designated: Option<ServerId>) -> Result<(), String> {
+        // During synchronization the leader may repeat commits that the learner already has, for example from
+        // a snapshot.
         if zxid <= self.window.end() && self.stage != Stage::Serving {
             return Ok(());
         }
+        // Transactions are delivered strictly in zxid order. The proposal need not be on the local disk yet,
+        // because a COMMIT proves that it is durable on a quorum.
         let next = self.uncommitted.front().map_or(Zxid::ZERO, |p| p.zxid);
         if mutant::on("hole-logged") && next < zxid {
             while self.uncommitted.front().is_some_and(|p| p.zxid < zxid) {
                 self.uncommitted.pop_front();
             }
         } else if next != zxid {
-            return Err(format!("{zxid} is to be committed, but {next} is next"));
+            return Err(format!("the leader committed {zxid}, but the next uncommitted transaction here is {next}"));
         }
         if let Some(proposal) = self.uncommitted.pop_front()
             && !(mutant::on("window-hole") && self.stage != Stage::Serving)
@@ -124,6 +139,8 @@ impl Learner {
         Ok(())
     }
 
+    /// Handles COMMITANDACTIVATE, which commits a reconfiguration and names the leader of the new
+    /// configuration.
     pub(super) fn commit_and_activate(&mut self, packet: &Packet) -> Result<(), String> {
         let data = packet.data.clone().unwrap_or_default();
         let designated = decode_designated(&data).map_err(|e| e.to_string())?;
@@ -135,13 +152,14 @@ impl Learner {
 
     fn activate(&mut self, proposal: Option<&Proposal>, designated: ServerId) {
         if let Some(ensemble) = proposal.and_then(Proposal::configuration).filter(|_| self.config.reconfig) {
+            // Activating may end this role, so the commits up to here have to be output first.
             self.tell_committed();
             let (ensemble, designated) = (Box::new(ensemble), Some(designated));
             self.out.push_back(LearnerOutput::ConfigActive { ensemble, designated });
         }
     }
 
-    /// A committed transaction, for an observer.
+    /// Handles INFORM or INFORMANDACTIVATE, which gives an observer a proposal and its commit in one packet.
     pub(super) fn inform(&mut self, packet: Packet) -> Result<(), String> {
         let mut designated = None;
         let packet = match packet.kind {
@@ -154,6 +172,7 @@ impl Learner {
             _ => packet,
         };
         let proposal = proposal(&packet)?;
+        // As with proposals, a duplicate is tolerated only during synchronization.
         if proposal.zxid <= self.last && self.stage != Stage::Serving {
             return Ok(());
         }
@@ -165,7 +184,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Says once for many what is committed.
+    /// Reports all new commits to the driver in a single output. This is called before any output that must
+    /// not overtake them.
     pub(super) fn tell_committed(&mut self) {
         let end = self.window.end();
         if end > self.told {

@@ -1,9 +1,9 @@
-//! What a learner is told, and what it wants.
+//! The inputs and outputs of the learner's state machine.
 //!
 //! # Invariants
 //!
-//! * What depends on the disk comes in as a [`Durable`].
-//! * Outputs are carried out in the order in which they are polled.
+//! * An input that reports a completed disk write carries a [`Durable`] as proof.
+//! * The driver performs outputs in the order in which it polls them.
 
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
@@ -12,123 +12,124 @@ use crate::types::{LinkId, ServerId, Zxid};
 use crate::zab::leader::ToLearner;
 use crate::zab::types::{LogView, Proposal};
 
-/// What a learner is told.
+/// An event that the driver reports to the learner.
 #[derive(Debug)]
 pub enum LearnerInput {
-    /// The connection to the leader stands.
+    /// The connection to the leader has been established.
     Linked,
-    /// A packet of the leader.
+    /// A packet has arrived from the leader.
     Packet(Packet),
-    /// Bytes of a snapshot came: the leader is not silent.
+    /// Part of a snapshot or of a large packet has arrived, which shows that the leader is not silent.
     Progress,
-    /// The snapshot behind the SNAP packet is here and staged.
+    /// The snapshot that follows the SNAP packet has been received completely, and is ready to be installed.
     SnapshotReceived(Zxid),
-    /// `acceptedEpoch` is written.
+    /// `acceptedEpoch` is on disk.
     Accepted(Durable<u32>),
-    /// `currentEpoch` is written.
+    /// `currentEpoch` is on disk.
     Current(Durable<u32>),
-    /// The own log holds everything up to here.
+    /// The local log is on disk up to this zxid.
     Logged(Durable<Zxid>),
-    /// The database after [`LearnerOutput::Truncate`] or [`LearnerOutput::Install`].
+    /// The database has been reloaded after a [`LearnerOutput::Truncate`] or [`LearnerOutput::Install`].
     Reloaded {
-        /// Where it ends.
+        /// The last zxid of the reloaded database.
         last: Durable<Zxid>,
-        /// The last transactions of the log.
+        /// The last transactions in the log, oldest first.
         window: Vec<Proposal>,
     },
-    /// The log could not be cut.
+    /// The log could not be truncated, for the given reason.
     NotTruncated(String),
-    /// An observer connected.
+    /// An observer has connected to this relay.
     ObserverLinked {
-        /// The connection.
+        /// The observer's connection.
         link: LinkId,
     },
-    /// A packet of an observer.
+    /// A packet has arrived from an observer.
     Observer {
-        /// The connection.
+        /// The observer's connection.
         link: LinkId,
-        /// What came.
+        /// The packet that was received.
         packet: Packet,
     },
-    /// Bytes of a stream went out to an observer: it is not silent, it is busy.
+    /// Part of a sync stream has been sent to an observer, which shows that it is busy and not silent.
     ObserverMoves {
-        /// The connection.
+        /// The observer's connection.
         link: LinkId,
     },
-    /// The connection of an observer is gone.
+    /// An observer's connection has closed.
     ObserverLost {
-        /// The connection.
+        /// The observer's connection.
         link: LinkId,
     },
-    /// What was asked by [`LearnerOutput::FindInLog`].
+    /// The result of a [`LearnerOutput::FindInLog`].
     Found {
-        /// For whom.
+        /// The observer for which the log was searched.
         link: LinkId,
-        /// What the log holds.
+        /// What the log contains around that observer's last zxid.
         view: LogView,
     },
 }
 
-/// What a learner wants.
+/// An action that the learner asks its driver to perform.
 #[derive(Clone, PartialEq, Debug)]
 pub enum LearnerOutput {
-    /// Send this to the leader.
+    /// Send this packet to the leader.
     Send(Packet),
-    /// Write `acceptedEpoch`.
+    /// Write `acceptedEpoch`, and report back with [`LearnerInput::Accepted`].
     PersistAccepted(u32),
-    /// Write `currentEpoch`, behind all that was to be appended before.
+    /// Write `currentEpoch` after all earlier appends, and report back with [`LearnerInput::Current`].
     PersistCurrent(u32),
-    /// Log this transaction; it is on its way.
+    /// Append this transaction to the log. It must not be applied before it is committed.
     Append(Proposal),
-    /// Cut the log behind this zxid and recover.
+    /// Remove everything after this zxid from the log, and reload the database.
     Truncate(Zxid),
-    /// Put the staged snapshot of this zxid in place of everything, and recover.
+    /// Replace all local data with the received snapshot of this zxid, and reload the database.
     Install(Zxid),
-    /// Everything up to here is committed: apply it.
+    /// Every transaction up to this zxid is committed and can be applied.
     Commit(Zxid),
-    /// The leader is established: serve clients.
+    /// UPTODATE has arrived. Start serving clients.
     Serve { epoch: u32 },
-    /// The leader's word on a session.
+    /// The leader has answered whether a session is still valid.
     Revalidated(Revalidation),
-    /// The oldest sync under way is answered.
+    /// The leader has answered the oldest pending `sync`.
     Synced,
-    /// The leader pings: answer by [`Learner::pong`](super::Learner::pong).
+    /// The leader has sent a ping. Answer it by passing the active sessions to
+    /// [`Learner::pong`](super::Learner::pong).
     WantTouches {
-        /// The ping's zxid, to be sent back.
+        /// The zxid to put in the answer.
         zxid: Zxid,
     },
-    /// A configuration was proposed.
+    /// A configuration has been proposed.
     ConfigSeen(Box<Ensemble>),
-    /// A configuration came into force.
+    /// A configuration has been activated.
     ConfigActive {
-        /// The configuration.
+        /// The new configuration.
         ensemble: Box<Ensemble>,
-        /// Who is to lead, where the leader said so.
+        /// The leader of the new configuration, if the current leader has named one.
         designated: Option<ServerId>,
     },
-    /// Something for an observer.
+    /// Send an item to an observer.
     ToObserver {
-        /// The connection.
+        /// The observer's connection.
         link: LinkId,
-        /// What to send.
+        /// The item to send.
         item: ToLearner,
     },
-    /// Close an observer's connection, for this reason.
+    /// Close an observer's connection.
     HangUp {
-        /// The connection.
+        /// The observer's connection.
         link: LinkId,
-        /// Why, for the log.
+        /// The reason, for the log.
         why: String,
     },
-    /// Look up what the log holds around a zxid.
+    /// Search the log on disk for a zxid, and report back with [`LearnerInput::LogSearched`].
     FindInLog {
-        /// For whom.
+        /// The observer for which the log is searched.
         link: LinkId,
         /// The observer's last zxid.
         zxid: Zxid,
     },
-    /// The leader or relay has been silent for `peerSilenceMs`: leave it.
+    /// Disconnect from the leader or relay, because it has been silent for `peerSilenceMs`.
     MasterSilent,
-    /// Leave the leader, for this reason.
+    /// Disconnect from the leader, for the given reason.
     Leave(String),
 }

@@ -1,19 +1,28 @@
-//! A learner: follows a leader, with or without a vote (`Learner`, `Follower`, `Observer`).
+//! The follower's and the observer's side of ZAB (ZooKeeper's `Learner`, `Follower` and `Observer`).
 //!
-//! It says who it is, accepts the leader's epoch, is brought to the leader's history, adopts the
-//! epoch, acknowledges, and from then on logs, acknowledges and applies what comes.
+//! A [`Learner`] is created when an election has named another member as leader, and goes through the three
+//! phases of the ZAB paper:
+//!
+//! 1. **Discovery** (`register.rs`). The learner identifies itself and accepts the leader's epoch.
+//! 2. **Synchronization** (`sync.rs`). It makes its history equal to the leader's, adopts the epoch, and
+//!    acknowledges NEWLEADER.
+//! 3. **Broadcast** (`broadcast.rs`). It logs and acknowledges proposals, and applies them when they are
+//!    committed.
+//!
+//! Any protocol violation makes the learner leave its leader, and the member then starts a new election.
 //!
 //! # Invariants
 //!
-//! * ACKEPOCH leaves after `acceptedEpoch` is durable, and names the durable end of the log.
-//! * The ACK of NEWLEADER leaves after everything that came before NEWLEADER, and then
-//!   `currentEpoch`, is durable; no other ACK leaves before it.
-//! * The ACK of a proposal leaves after the proposal is durable; every proposal gets its own, in
-//!   order, as Java's leaders count them one by one.
-//! * A proposal that does not follow the last one ends the connection; one that came before is
-//!   taken for a duplicate only until the leader said UPTODATE.
-//! * Commits go in order, each of the oldest proposal that is not committed.
-//! * Nothing is taken that a later leader would have made: the own epochs would be behind the own history.
+//! * ACKEPOCH is sent only after `acceptedEpoch` is on disk, and reports the last zxid that is on disk.
+//! * The ACK of NEWLEADER is sent only after all transactions received before NEWLEADER, and then
+//!   `currentEpoch`, are on disk. No other ACK precedes it.
+//! * The ACK of a proposal is sent only after the proposal is on disk. Each proposal gets its own ACK, in
+//!   order, because a ZooKeeper leader counts them individually.
+//! * A proposal that leaves a gap ends the connection. A duplicate is ignored before UPTODATE, and ends the
+//!   connection after it.
+//! * Each COMMIT must be for the oldest uncommitted proposal.
+//! * A transaction or snapshot from a later epoch than the leader's is rejected. Otherwise the member's
+//!   history would be ahead of its epoch files.
 
 mod broadcast;
 mod io;
@@ -44,89 +53,99 @@ use relay::Relay;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// What a learner has to know of the configuration.
+/// The settings that a learner needs.
 #[derive(Clone, Debug)]
 pub struct LearnerConfig {
-    /// Who this is.
+    /// The id of this member.
     pub me: ServerId,
-    /// Without a vote.
+    /// Whether this member is an observer.
     pub observer: bool,
-    /// Version of the configuration in force.
+    /// The version of the active configuration.
     pub config_version: i64,
-    /// tickTime.
+    /// `tickTime`.
     pub tick: Duration,
-    /// initLimit, ticks.
+    /// `initLimit`, in ticks.
     pub init_limit: u32,
-    /// syncLimit, ticks.
+    /// `syncLimit`, in ticks.
     pub sync_limit: u32,
-    /// `peerSilenceMs`; `None` leaves the detection of silence to syncLimit.
+    /// `peerSilenceMs`. If it is `None`, silence is detected only through `syncLimit`.
     pub silence: Option<Duration>,
     /// `reconfigEnabled`.
     pub reconfig: bool,
-    /// The own history is not to be trusted: ask for all of it, which a log that ends with -1 does.
+    /// Set if the local history cannot be trusted. The learner then reports a last zxid of -1, which makes
+    /// the leader send a snapshot.
     pub relearn: bool,
-    /// Serve observers in the leader's place (`observerMasterPort`).
+    /// Set if this learner serves observers on behalf of the leader (`observerMasterPort`).
     pub relay: Option<RelayConfig>,
 }
 
-/// How far a learner is.
+/// The learner's progress through the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
-    /// Connects, or waits for LEADERINFO.
+    /// Connecting, or waiting for LEADERINFO.
     Registering,
-    /// Writes the accepted epoch. `counts`: it was accepted just now.
+    /// Writing `acceptedEpoch`. `counts` is true if the epoch is new to this member, so that its ACKEPOCH
+    /// counts towards the leader's quorum.
     Accepting { counts: bool },
-    /// Waits for DIFF, TRUNC or SNAP.
+    /// ACKEPOCH has been sent. Waiting for DIFF, TRUNC or SNAP.
     Registered,
-    /// The snapshot's body comes.
+    /// Receiving the body of a snapshot.
     Receiving,
-    /// The disk cuts or installs. `to`: where the leader wants the cut.
+    /// Truncating the log to the zxid `to` or, if that is `None`, installing a snapshot. The database is then
+    /// reloaded.
     Reloading { to: Option<Zxid> },
-    /// Takes what it lacks.
+    /// Receiving the missing transactions.
     Syncing,
-    /// NEWLEADER came; history and epoch are being written.
+    /// NEWLEADER has arrived. Waiting for the history and `currentEpoch` to reach the disk.
     Adopting {
         /// The last transaction before NEWLEADER.
         end: Zxid,
     },
-    /// Acknowledged NEWLEADER, waits for UPTODATE.
+    /// NEWLEADER has been acknowledged. Waiting for UPTODATE.
     Waiting,
-    /// Serves.
+    /// In the broadcast phase, and serving clients.
     Serving,
-    /// Has left.
+    /// The learner has left its leader, and ignores all further input.
     Over,
 }
 
-/// One member's time as a learner.
+/// The state machine of a follower or observer, for the duration of one connection to a leader.
+///
+/// The driver passes events to [`Learner::handle`], and calls [`Learner::timeout`] at the time returned by
+/// [`Learner::poll_timeout`]. After each call it drains [`Learner::poll_output`].
 #[derive(Clone, Debug)]
 pub struct Learner {
     config: LearnerConfig,
     promises: Promises,
     stage: Stage,
     epoch: u32,
+    /// The time from which the leader's silence is measured for `initLimit` and `syncLimit`.
     heard: Instant,
     silence: SilenceTimer,
     pings: Pings,
-    /// The last transaction that was appended, durable or not.
+    /// The last transaction that was appended to the log, whether or not it has reached the disk.
     last: Zxid,
+    /// The latest committed transactions.
     window: Window,
+    /// The proposals that have been appended but not committed, in zxid order.
     uncommitted: VecDeque<Proposal>,
-    /// Proposals that are not acknowledged.
+    /// The proposals that have not been acknowledged yet, in zxid order.
     to_ack: VecDeque<Zxid>,
-    /// Packets that wait for the disk.
+    /// Packets that arrived during a disk operation that has to finish before they can be processed.
     held: VecDeque<Packet>,
     held_bytes: usize,
-    /// The configuration that NEWLEADER named.
+    /// The configuration that came with NEWLEADER. UPTODATE activates it.
     seen: Option<Box<Ensemble>>,
-    /// Told as committed.
+    /// The last zxid that was reported to the driver as committed.
     told: Zxid,
-    /// Observers that are served here.
+    /// The observers that this learner serves, if it is a relay.
     relay: Option<Relay>,
     out: VecDeque<LearnerOutput>,
 }
 
 impl Learner {
-    /// Begins to follow, with the whole durable log as history: `window` ends where it ends.
+    /// Creates a learner that is waiting for its connection to the leader. Its history is the whole durable
+    /// log, so `window` must end where the log ends.
     pub fn new(config: LearnerConfig, promises: Promises, window: Window, now: Instant) -> Learner {
         Learner {
             relay: config.relay.clone().map(|relay| Relay::new(relay, now)),
@@ -149,7 +168,7 @@ impl Learner {
         }
     }
 
-    /// Takes one input.
+    /// Handles one input.
     pub fn handle(&mut self, input: LearnerInput, now: Instant) {
         if self.stage == Stage::Over {
             return;
@@ -181,12 +200,14 @@ impl Learner {
             }
             LearnerInput::Logged(upto) => {
                 self.promises.last = upto;
+                // NEWLEADER may have been waiting for this write, and its ACK has to precede those of
+                // proposals.
                 self.adopted(now);
                 self.acknowledge();
                 Ok(())
             }
             LearnerInput::Reloaded { last, window } => self.reloaded(last, window, now),
-            LearnerInput::NotTruncated(why) => Err(format!("the log could not be cut: {why}")),
+            LearnerInput::NotTruncated(why) => Err(format!("cannot truncate the log: {why}")),
             of_an_observer => {
                 self.of_an_observer(of_an_observer, now);
                 Ok(())
@@ -208,7 +229,7 @@ impl Learner {
         }
     }
 
-    /// A packet: at once, or once the disk is done with what is before it.
+    /// Processes a packet from the leader, or holds it until the current disk operation has finished.
     fn arrived(&mut self, packet: Packet) -> Result<(), String> {
         if !self.is_held() {
             return self.packet(packet);
@@ -216,16 +237,19 @@ impl Learner {
         self.held_bytes += packet.data.as_ref().map_or(0, bytes::Bytes::len) + size_of::<Packet>();
         self.held.push_back(packet);
         if self.held_bytes > LEARNER_HELD_BYTES {
-            return Err("the leader sent more than can be held while the own disk is busy".into());
+            return Err("the leader sent more data than this member can buffer while its disk is busy".into());
         }
         Ok(())
     }
 
+    /// Whether incoming packets have to wait, because an epoch, a snapshot or a truncation has not reached
+    /// the disk yet.
     fn is_held(&self) -> bool {
         matches!(self.stage, Stage::Accepting { .. } | Stage::Receiving | Stage::Reloading { .. })
     }
 
-    /// The disk is done: what was held, until it is busy again.
+    /// Processes the held packets in order, until none are left or one of them starts another disk operation
+    /// that has to be awaited.
     fn release(&mut self) -> Result<(), String> {
         while !self.is_held() && self.stage != Stage::Over {
             let Some(packet) = self.held.pop_front() else {
@@ -247,10 +271,11 @@ impl Learner {
         }
     }
 
-    /// When [`Learner::timeout`] has something to do.
+    /// When [`Learner::timeout`] has to be called next.
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self.stage {
-            // The own disk is at work: the leader loses patience by itself.
+            // The learner is waiting for its own disk and not for the leader. If that takes too long, the
+            // leader closes the connection.
             Stage::Accepting { .. } | Stage::Reloading { .. } | Stage::Over => None,
             Stage::Serving => {
                 let silent = self.heard + self.config.tick * self.config.sync_limit;
@@ -262,7 +287,7 @@ impl Learner {
         }
     }
 
-    /// Leaves a silent leader; pings observers.
+    /// Handles expired timers: leaves a silent leader, and pings the observers of a relay.
     pub fn timeout(&mut self, now: Instant) {
         let (limit, name) = match self.stage {
             Stage::Accepting { .. } | Stage::Reloading { .. } | Stage::Over => return,
@@ -271,10 +296,11 @@ impl Learner {
         };
         let due = self.heard + self.config.tick * limit;
         if now.since(due) > self.config.tick {
-            // This member comes late to its own clock: what the leader said meanwhile may not be read yet.
+            // The timer is more than a tick late, so this process was paused and may have unread packets from
+            // the leader. Allow one more tick to read them.
             self.heard = self.heard + now.since(due) + self.config.tick;
         } else if now >= due {
-            return self.leave(format!("the leader was silent for {name}"));
+            return self.leave(format!("the leader sent nothing within {name}"));
         }
         self.check_silence(now);
         if self.stage == Stage::Serving {
@@ -282,7 +308,7 @@ impl Learner {
         }
     }
 
-    /// The next output.
+    /// Takes the next output.
     pub fn poll_output(&mut self) -> Option<LearnerOutput> {
         if self.out.is_empty() {
             self.tell_committed();
@@ -290,7 +316,7 @@ impl Learner {
         self.out.pop_front()
     }
 
-    /// Forwards a client's request.
+    /// Forwards a client's request to the leader.
     pub fn request(&mut self, request: &Forwarded, auth: Vec<Id>) {
         if let Some(relay) = self.relay.as_mut().filter(|_| request.is_sync()) {
             relay.own_sync();
@@ -299,7 +325,7 @@ impl Learner {
         self.send(Packet { kind: PacketKind::Request, zxid: Zxid(-1), data, auth });
     }
 
-    /// Asks whether a session lives.
+    /// Asks the leader whether a session is still valid.
     pub fn revalidate(&mut self, touch: Touch) {
         if let Some(relay) = &mut self.relay {
             relay.own_renewal(touch.session);
@@ -307,22 +333,23 @@ impl Learner {
         self.send(Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode()));
     }
 
-    /// Is the own disk busy with a snapshot or a cut? Nothing more of the leader can be taken until then.
+    /// Whether the disk is installing a snapshot or truncating the log. No packets from the leader can be
+    /// processed until it has finished.
     pub fn is_installing(&self) -> bool {
         matches!(self.stage, Stage::Reloading { .. })
     }
 
-    /// The leader's epoch; 0 before it is known.
+    /// The leader's epoch, or 0 before LEADERINFO has arrived.
     pub fn epoch(&self) -> u32 {
         self.epoch
     }
 
-    /// Are clients served?
+    /// Whether the learner has received UPTODATE and serves clients.
     pub fn is_serving(&self) -> bool {
         self.stage == Stage::Serving
     }
 
-    /// The phase, as ZooKeeper names it.
+    /// The name of the current phase, as ZooKeeper reports it.
     pub fn phase_name(&self) -> &'static str {
         match self.stage {
             Stage::Registering | Stage::Accepting { .. } | Stage::Registered => "discovery",
@@ -331,7 +358,8 @@ impl Learner {
         }
     }
 
-    /// Ends: what was committed of late, then what was logged and is not known to be committed.
+    /// Consumes the learner. Returns the recently committed transactions, and the proposals after them that
+    /// were appended but are not known to be committed.
     pub fn into_history(self) -> (Window, VecDeque<Proposal>) {
         (self.window, self.uncommitted)
     }

@@ -1,4 +1,4 @@
-//! What a learner and a relay make of the pings of an Oxkeeper leader.
+//! Tests of how a learner and a relay handle the pings of an Oxkeeper leader.
 
 use super::relay_tests::{A, rig};
 use super::tests::{Rig, z};
@@ -11,7 +11,7 @@ use crate::zab::leader::ToLearner;
 const INTERVAL: Duration = Duration::from_millis(100);
 
 impl Rig {
-    /// One interval later, a ping arrives. Returns the outputs.
+    /// Advances time by one interval, delivers a ping, and returns the outputs.
     fn ping(&mut self, round: u64, vouched: Option<u64>) -> Vec<LearnerOutput> {
         self.now = self.now + INTERVAL;
         let ping = Ping { round: Round(round), interval: INTERVAL, vouched: vouched.map(Round) };
@@ -77,7 +77,7 @@ fn only_an_oxkeeper_leader_is_left_early_and_never_before_four_pings() {
 fn part_of_a_packet_is_a_sign_of_life_in_both_directions() {
     let mut rig = rig();
     rig.learner.config.silence = Some(Duration::from_secs(1));
-    assert_eq!(rig.say(LearnerInput::Progress), [""; 0], "ZooKeeper is sent nothing unasked");
+    assert_eq!(rig.say(LearnerInput::Progress), [""; 0], "a ZooKeeper leader gets no unsolicited pings");
     rig.ping(1, None);
     rig.now = rig.now + 2 * INTERVAL;
     assert_eq!(rig.say(LearnerInput::Progress), ["> Ping 0x4000000000000000"]);

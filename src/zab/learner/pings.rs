@@ -1,4 +1,6 @@
-//! A learner's answers to pings, and what the leader's pings prove in return.
+//! Answers the leader's pings, and derives from them how recently the leader still had a quorum.
+//!
+//! `zab/answers.rs` describes the leader's side, and what it means to *vouch* for an answer.
 
 use super::{Learner, LearnerOutput, Stage};
 use crate::limits::{PENDING_ANSWERS, TOUCHES_A_STEP};
@@ -8,27 +10,31 @@ use crate::zab::silence::peer_limit;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Answers that follow each other more closely share one record, so that a burst of rounds cannot fill the queue.
+/// Answers that are closer together than this share one record, so that a burst of rounds cannot fill the
+/// queue.
 const RESOLUTION: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pings {
-    /// The last ping, if the leader is an Oxkeeper that numbers them.
+    /// The last ping, if the leader is an Oxkeeper server that numbers its pings.
     pub last: Option<Ping>,
-    /// Rounds that the leader has not vouched for yet, and when each was answered. Both ascend.
+    /// The rounds that the leader has not vouched for yet, each with the time of the answer. Both are in
+    /// ascending order.
     answered: VecDeque<(Round, Instant)>,
+    /// When the latest answer that the leader has vouched for was sent.
     confirmed: Option<Instant>,
-    /// When the sessions of this member's clients are reported next.
+    /// When the active sessions of this member are next reported to the leader.
     next_report: Instant,
 }
 
 impl Pings {
-    /// Records that `round` is answered at `now` or later.
+    /// Records that the answer to `round` is sent at `now` or later.
     pub fn record_answer(&mut self, round: Round, now: Instant) {
         if self.answered.back().is_some_and(|(last, at)| *last >= round || now.since(*at) < RESOLUTION) {
             return;
         }
-        // Without a record, the time of an earlier answer is used, which is the safe side.
+        // Dropping a record is safe. The time of an earlier answer is used instead, which errs on the side of
+        // caution.
         if self.answered.len() >= PENDING_ANSWERS {
             self.answered.pop_back();
         }
@@ -46,34 +52,41 @@ impl Pings {
 }
 
 impl Learner {
-    /// Whether the leader is an Oxkeeper that numbers its pings. This is known from the first ping, which such a leader
-    /// sends directly after UPTODATE. Behind a relay, both the relay and the leader must be one.
+    /// Whether the leader is an Oxkeeper server that numbers its pings.
+    ///
+    /// This is known from the first ping, which such a leader sends directly after UPTODATE. If this learner
+    /// is connected to a relay, both the relay and the leader must be such servers.
     pub fn has_native_leader(&self) -> bool {
         self.pings.last.is_some()
     }
 
-    /// A time on this member's clock, for which all of the following holds:
+    /// The *confirmed time*: a time on this member's clock for which all of the following holds.
     ///
-    /// * The leader has received a packet that this learner sent at or after that time. Behind a relay, the relay has
-    ///   received it, and the leader has received a later answer of the relay.
-    /// * Each member of a quorum followed the leader at or after that time, so no later leader was established before.
-    /// * If that packet answered a ping, the leader has been told of every session that was active here up to half a
-    ///   tick before that time. It may **not** know of more recent activity, because sessions are reported only twice
-    ///   a tick.
+    /// * The leader has received a packet that this learner sent at or after that time. If the learner is
+    ///   connected to a relay, the relay has received the packet, and the leader has received a later answer
+    ///   of the relay.
+    /// * Each member of some quorum followed the leader at or after that time, so no later leader was
+    ///   established before it.
+    /// * If that packet was the answer to a ping, the leader knows of every session that was active here up
+    ///   to half a tick before that time. It may **not** know of more recent activity, because sessions are
+    ///   reported only twice per tick.
     ///
-    /// The first value is the time at which NEWLEADER was acknowledged. It is known one round trip after UPTODATE, and
-    /// behind a relay after three ping intervals. From then on it is two to three intervals old, and one more behind a
-    /// relay. It is always `None` unless [`Learner::has_native_leader`].
+    /// The first value is the time at which NEWLEADER was acknowledged. It becomes known one round trip after
+    /// UPTODATE, or after three ping intervals through a relay. From then on the value is two to three ping
+    /// intervals old, or one interval more through a relay. It is always `None` unless
+    /// [`Learner::has_native_leader`] is true.
     pub fn confirmed(&self) -> Option<Instant> {
         self.pings.confirmed
     }
 
-    /// Only an Oxkeeper promises frequent pings. It names their interval, so the two members' settings may differ.
+    /// The limit for `peerSilenceMs`. It applies only to an Oxkeeper leader, because only that guarantees
+    /// frequent pings. Each ping carries the interval, so the settings of the two members may differ.
     pub(super) fn silence_limit(&self) -> Option<Duration> {
         Some(peer_limit(self.config.silence?, self.pings.last?.interval))
     }
 
-    /// Leaves a silent leader. That does not depose it: it keeps leading for as long as a quorum of the others follows.
+    /// Leaves a silent leader. This does not depose it: it keeps leading for as long as a quorum of the other
+    /// members follows it.
     pub(super) fn check_silence(&mut self, now: Instant) {
         let Some(limit) = self.silence_limit() else { return };
         self.silence.check(limit, now);
@@ -83,7 +96,8 @@ impl Learner {
         }
     }
 
-    /// Part of a large packet has arrived. The pings are queued behind it, so the leader is sent a sign of life unasked.
+    /// Handles the arrival of part of a large packet. The leader's pings are queued after that packet and
+    /// cannot be answered yet, so the learner sends a keep-alive instead.
     pub(super) fn handle_progress(&mut self, now: Instant) {
         self.silence.heard(now);
         if self.has_native_leader() {
@@ -93,6 +107,7 @@ impl Learner {
 
     pub(super) fn handle_ping(&mut self, packet: &Packet) {
         self.tell_committed();
+        // A ZooKeeper leader does not number its pings. Each of them is answered with the active sessions.
         let Some(ping) = Ping::from_packet(packet) else {
             self.out.push_back(LearnerOutput::WantTouches { zxid: packet.zxid });
             return;
@@ -100,7 +115,8 @@ impl Learner {
         let now = self.heard;
         self.pings.receive(ping, now);
         let zxid = Pong { round: ping.round, is_native: true }.to_zxid();
-        // Collecting the sessions visits every connection, which is too much work for each of these pings.
+        // Collecting the active sessions visits every connection, which is too expensive to do for each of
+        // these frequent pings.
         if now >= self.pings.next_report {
             self.pings.next_report = now + self.config.tick / 2;
             self.out.push_back(LearnerOutput::WantTouches { zxid });
@@ -110,16 +126,19 @@ impl Learner {
         self.relay_ping(ping, now);
     }
 
-    /// Answers a ping with the sessions that were active since the last report, in as many packets as they need.
+    /// Answers a ping with the sessions that have been active since the last report, split over as many
+    /// packets as necessary.
     pub fn pong(&mut self, zxid: Zxid, touches: &[Touch]) {
         let is_native = self.has_native_leader();
+        // A relay also reports the sessions of its observers and, to an Oxkeeper leader, which observers have
+        // answered.
         let all = self.relay.as_mut().map(|relay| {
             let mut all = relay.add_touches(touches);
             all.extend(relay.take_responses(self.heard).filter(|_| is_native));
             all
         });
         let mut rest = all.as_deref().unwrap_or(touches);
-        // Only the last packet names the round, so that the leader vouches for complete reports only.
+        // Only the last packet names the round, so that the leader vouches only for complete reports.
         let partial = Pong { round: Round::NEWLEADER, is_native: true }.to_zxid();
         let partial = if self.has_native_leader() { partial } else { zxid };
         while rest.len() > TOUCHES_A_STEP {

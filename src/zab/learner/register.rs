@@ -1,9 +1,11 @@
-//! The learner's discovery: FOLLOWERINFO, LEADERINFO, ACKEPOCH.
+//! The learner's discovery phase (phase 1 of the ZAB paper): it sends FOLLOWERINFO or OBSERVERINFO, receives
+//! LEADERINFO, and replies with ACKEPOCH.
 //!
 //! # Invariants
 //!
-//! * An epoch below the accepted one is refused.
-//! * An epoch that was accepted before is acknowledged with -1: it must not be counted twice.
+//! * An epoch that is lower than `acceptedEpoch` is rejected.
+//! * Each epoch is accepted only once. If it is proposed again, ACKEPOCH carries -1, which the leader does
+//!   not count.
 
 use super::{Learner, LearnerOutput, Stage};
 use crate::peer::payload::encode_number;
@@ -11,6 +13,8 @@ use crate::peer::{LearnerInfo, Packet, PacketKind};
 use crate::types::{Instant, Zxid, invariant, mutant};
 
 impl Learner {
+    /// Sends FOLLOWERINFO or OBSERVERINFO (CEPOCH in the paper). The high half of the packet's zxid is
+    /// `acceptedEpoch`.
     pub(super) fn register(&mut self, now: Instant) {
         self.heard = now;
         let kind = match self.config.observer {
@@ -22,32 +26,40 @@ impl Learner {
         self.send(Packet::with(kind, zxid, info.encode()));
     }
 
+    /// Handles LEADERINFO (NEWEPOCH in the paper), in which the leader proposes its epoch.
     pub(super) fn leader_info(&mut self, packet: &Packet) -> Result<(), String> {
         if packet.kind != PacketKind::LeaderInfo {
-            return Err(format!("{:?} instead of LEADERINFO", packet.kind));
+            return Err(format!("expected LEADERINFO from the leader, but received {:?}", packet.kind));
         }
         let (epoch, accepted) = (packet.zxid.epoch(), *self.promises.accepted.get());
+        // By accepting an epoch, this member has promised never to follow a leader with a lower one. That
+        // promise is what stops an old leader from committing once a quorum has accepted a new epoch.
         if epoch < accepted {
-            return Err(format!("the leader's epoch {epoch} is less than {accepted}, which was accepted"));
+            return Err(format!("the leader proposed epoch {epoch}, but this member has already accepted epoch {accepted}"));
         }
         self.epoch = epoch;
         let counts = epoch > accepted;
         self.stage = Stage::Accepting { counts };
         if counts {
+            // The promise has to survive a crash, so ACKEPOCH waits for this write.
             self.out.push_back(LearnerOutput::PersistAccepted(epoch));
             if mutant::on("epoch-acked-unwritten") {
                 self.acknowledge_epoch(true);
             }
         } else {
+            // The epoch was accepted before, typically because this member is reconnecting to the same
+            // leader. It may follow, but must not help a second leader to establish the same epoch.
             self.acknowledge_epoch(false);
         }
         Ok(())
     }
 
+    /// Sends ACKEPOCH once the new `acceptedEpoch` is on disk.
     pub(super) fn epoch_written(&mut self, now: Instant) -> Result<(), String> {
         if let Stage::Accepting { counts } = self.stage
             && *self.promises.accepted.get() == self.epoch
         {
+            // The time spent waiting for the local disk does not count as silence of the leader.
             self.heard = now;
             self.acknowledge_epoch(counts);
             self.release()?;
@@ -55,13 +67,17 @@ impl Learner {
         Ok(())
     }
 
+    /// Sends ACKEPOCH (ACK-E in the paper). `counts` is false if this member had accepted the epoch before.
     fn acknowledge_epoch(&mut self, counts: bool) {
         let written = *self.promises.accepted.get();
         invariant!(
             written >= self.epoch,
-            "the epoch {} is acknowledged, and {written} is written",
+            "epoch {} is about to be acknowledged, but acceptedEpoch on disk is {written}",
             self.epoch
         );
+        // In the paper, ACK-E carries `f.a` and the follower's whole history. Here `currentEpoch` and the
+        // last zxid are enough for the leader to verify that it is not behind, and to choose between DIFF,
+        // TRUNC and SNAP.
         let current = i32::try_from(*self.promises.current.get()).unwrap_or(i32::MAX);
         let number = if counts || mutant::on("epoch-acked-twice") { current } else { -1 };
         let last = if self.config.relearn { Zxid(-1) } else { *self.promises.last.get() };

@@ -1,15 +1,18 @@
-//! A follower that serves observers in the leader's place (`ObserverMaster`). A member of a standby site does the same
-//! for the others of its site.
+//! A *relay*: a follower that serves observers on behalf of the leader (ZooKeeper's `ObserverMaster`). A
+//! member of a standby site does the same for the other members of its site.
 //!
-//! An observer is brought up from this follower's history and told of every commit that the follower hears of. What
-//! it asks goes on to the leader over the follower's own connection, and answers come back in the order of asking.
+//! The relay synchronizes each observer from its own history, and then sends it every commit that it
+//! receives. It forwards the observers' requests to the leader over its own connection. The leader replies in
+//! the order of the requests, which is how the relay matches each reply to its sender.
 //!
 //! # Invariants
 //!
-//! * Observers alone are served, and only while this follower serves.
-//! * From the moment a stream is chosen every commit goes to its observer.
-//! * An observer that is ahead of this follower is turned away: it is never made to forget what was committed.
-//! * An answer of the leader goes to whoever asked for it first; if that observer has gone, to nobody.
+//! * Only observers are served, and only while the relay itself is in the broadcast phase.
+//! * From the moment its sync stream is chosen, an observer receives every commit.
+//! * An observer that is ahead of the relay in the current epoch is rejected, so that it never has to
+//!   truncate committed transactions.
+//! * A reply from the leader goes to the sender of the oldest matching request. If that observer has
+//!   disconnected, the reply is dropped.
 
 use super::{Learner, LearnerOutput, Stage};
 use crate::limits::{LEADER_LINKS, RELAY_TOUCHES};
@@ -27,33 +30,35 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// What a follower that serves observers has to know of the configuration.
+/// The settings that a relay needs.
 #[derive(Clone, Debug)]
 pub struct RelayConfig {
-    /// Send every observer a snapshot (`forceSnapshotSync`).
+    /// `forceSnapshotSync`: whether every observer is sent a snapshot.
     pub force_snapshot: bool,
-    /// May observers be brought up from the log on disk (`snapshotSizeFactor` not negative)?
+    /// Whether observers may be synchronized from the log on disk (`snapshotSizeFactor` is not negative).
     pub from_log: bool,
     /// `leader.maxConcurrentSnapSyncs`.
     pub max_snap_syncs: usize,
     /// `leader.maxConcurrentDiffSyncs`.
     pub max_diff_syncs: usize,
-    /// Text of the newest configuration, for NEWLEADER.
+    /// The text of the newest configuration, which is sent in NEWLEADER.
     pub text: Arc<str>,
 }
 
-/// Observers, and what they wait for.
+/// The observers of a relay, and their pending requests.
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
     config: RelayConfig,
     peers: Peers,
-    /// Who asked for the syncs that the leader has not answered; `None` is this follower itself.
+    /// The sender of each `sync` that the leader has not answered, oldest first. `None` is the relay itself.
     syncs: VecDeque<Option<LinkId>>,
-    /// Who asked about which session.
+    /// For each session, the senders of its pending revalidations, oldest first. An entry is an observer's
+    /// link and the session timeout, or `None` for the relay itself.
     renewals: BTreeMap<SessionId, VecDeque<Option<(LinkId, i32)>>>,
-    /// Sessions that observers heard of since the leader was told last.
+    /// The sessions that observers have reported as active since the last report to the leader, with their
+    /// timeouts.
     touches: BTreeMap<SessionId, i32>,
-    /// Observers that have answered since then.
+    /// The observers that have answered a ping since that report.
     responses: Responses,
     next_ping: Instant,
     /// The last round of this relay's own pings.
@@ -74,22 +79,26 @@ impl Relay {
         }
     }
 
-    /// This follower asks for a sync.
+    /// Records a `sync` of one of the relay's own clients.
     pub fn own_sync(&mut self) {
         self.syncs.push_back(None);
     }
 
-    /// This follower asks about a session.
+    /// Records a revalidation that the relay requested for one of its own clients.
     pub fn own_renewal(&mut self, session: SessionId) {
         self.renewals.entry(session).or_default().push_back(None);
     }
 
-    /// The oldest sync is answered: whose was it?
+    /// Removes the oldest pending `sync`, which the leader has just answered. Returns the observer that sent
+    /// it, or `None` if it was the relay's own.
     pub fn sync_answered(&mut self) -> Option<LinkId> {
         self.syncs.pop_front().flatten()
     }
 
-    /// The leader's word on a session: which observer asked? Its session was heard of with that.
+    /// Removes the oldest pending revalidation of the session that the leader has just answered for. Returns
+    /// the observer that sent it, or `None` if it was the relay's own.
+    ///
+    /// If an observer asked and the session is valid, the session is also recorded as active.
     pub fn renewal_answered(&mut self, word: Revalidation) -> Option<LinkId> {
         let waiting = self.renewals.get_mut(&word.session)?;
         let first = waiting.pop_front().flatten();
@@ -103,6 +112,7 @@ impl Relay {
         Some(link)
     }
 
+    /// Records sessions as active, for the next report to the leader.
     fn heard_of(&mut self, touches: &[Touch]) {
         for touch in touches {
             if self.touches.len() < RELAY_TOUCHES || self.touches.contains_key(&touch.session) {
@@ -111,41 +121,44 @@ impl Relay {
         }
     }
 
-    /// Adds what observers heard of to what this follower did, for the leader.
+    /// Takes the active sessions of the observers, and merges them with the relay's `own` into one report for
+    /// the leader.
     pub fn add_touches(&mut self, own: &[Touch]) -> Vec<Touch> {
         let mut all = std::mem::take(&mut self.touches);
         all.extend(own.iter().map(|touch| (touch.session, touch.timeout)));
         all.into_iter().map(|(session, timeout)| Touch { session, timeout }).collect()
     }
 
-    /// The entries that tell the leader which observers have answered. They follow the sessions of those observers.
+    /// Takes the entries that report to the leader which observers have answered. They must be sent after the
+    /// sessions of those observers.
     pub fn take_responses(&mut self, now: Instant) -> impl Iterator<Item = Touch> + use<> {
         self.responses.take_entries(now).filter(|_| !mutant::on("silent-observer-unreported"))
     }
 
-    /// When there is something to do; nothing without observers.
+    /// When the observers are next pinged, or `None` if there are none.
     pub fn poll_timeout(&self) -> Option<Instant> {
         (self.peers.len() > 0).then_some(self.next_ping)
     }
 }
 
 impl Learner {
-    /// Are observers served?
+    /// Whether this learner currently accepts observers.
     pub fn serves_observers(&self) -> bool {
         self.relay.is_some() && self.stage == Stage::Serving
     }
 
-    /// Observers' connections.
+    /// The links of all connected observers.
     pub fn observers(&self) -> Vec<LinkId> {
         self.relay.iter().flat_map(|relay| relay.peers.iter().map(|(link, _)| link)).collect()
     }
 
-    /// How many observers have been told to serve.
+    /// The number of observers that have been sent UPTODATE.
     pub fn synced_observers(&self) -> usize {
         self.relay.as_ref().map_or(0, |relay| relay.peers.active().count())
     }
 
-    /// Another configuration is in force, or was proposed: its version, and the newest one's text.
+    /// Updates the version of the active configuration and the text of the newest one, after a configuration
+    /// was proposed or activated.
     pub fn set_configuration(&mut self, version: i64, text: Arc<str>) {
         self.config.config_version = version;
         if let Some(relay) = &mut self.relay {
@@ -158,7 +171,7 @@ impl Learner {
             Some(relay) if self.stage == Stage::Serving && relay.peers.len() < LEADER_LINKS => {
                 relay.peers.insert(link, Peer::fresh(now));
             }
-            _ => self.hang_up(link, "this follower serves no observers now"),
+            _ => self.hang_up(link, "this member is not accepting observers at the moment"),
         }
     }
 
@@ -174,6 +187,8 @@ impl Learner {
         }
     }
 
+    /// Dispatches a packet according to the stage of the observer. A protocol violation closes only that
+    /// observer's connection.
     pub(super) fn observer_packet(&mut self, link: LinkId, packet: Packet, now: Instant) {
         self.observer_moves(link, now);
         let Some(stage) = self.relay.as_ref().and_then(|relay| relay.peers.stage(link)) else { return };
@@ -183,7 +198,7 @@ impl Learner {
             At::Syncing => self.observer_synced(link, &packet, now),
             At::Active => self.observer_asks(link, packet),
             At::Introduced | At::Waiting | At::Finding | At::Synced => {
-                Err(format!("{:?} before it was asked for anything", packet.kind))
+                Err(format!("the observer sent {:?} while it should have been waiting for this member", packet.kind))
             }
         };
         if let Err(why) = done {
@@ -191,44 +206,48 @@ impl Learner {
         }
     }
 
-    /// Its first packet: it is told the epoch of this follower's leader.
+    /// Handles OBSERVERINFO. The epoch is already established, so LEADERINFO is sent immediately.
     fn observer_introduced(&mut self, link: LinkId, packet: &Packet) -> Result<(), String> {
         if packet.kind != PacketKind::ObserverInfo {
-            return Err(format!("its first packet is {:?}: observers alone are served here", packet.kind));
+            return Err(format!("expected OBSERVERINFO as the first packet, but received {:?}: this port serves only \
+                 observers", packet.kind));
         }
         let data = packet.data.clone().unwrap_or_default();
         let info = LearnerInfo::decode(&data).map_err(|e| e.to_string())?;
         if info.protocol < PROTOCOL {
-            return Err(format!("it speaks protocol {:#x}, older than 3.4", info.protocol));
+            return Err(format!("the observer uses protocol version {:#x}, which is older than ZooKeeper 3.4", info.protocol));
         }
         if info.config_version.is_some_and(|version| version > self.config.config_version) {
-            return Err("it knows a later configuration".into());
+            return Err("the observer has a newer configuration than this member".into());
         }
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let server = info.server.unwrap_or_else(|| relay.peers.number());
         if server == self.config.me {
-            return Err(format!("it calls itself {server}, as this member does"));
+            return Err(format!("the observer identifies itself as {server}, which is the id of this member"));
         }
         let older = relay.peers.others_of(server, link);
         if let Some(peer) = relay.peers.get_mut(link) {
             (peer.server, peer.observer, peer.stage) = (server, true, At::Asked);
         }
         for older in older {
-            self.hang_up(older, format!("{server} connected again"));
+            self.hang_up(older, format!("{server} opened a new connection, which replaces this one"));
         }
         let zxid = Zxid::new(self.epoch, 0);
         self.tell(link, Packet::with(PacketKind::LeaderInfo, zxid, encode_number(PROTOCOL)));
         Ok(())
     }
 
-    /// ACKEPOCH: its stream is chosen.
+    /// Handles an observer's ACKEPOCH, and chooses how to synchronize it.
     fn observer_registered(&mut self, link: LinkId, packet: &Packet, now: Instant) -> Result<(), String> {
         if packet.kind != PacketKind::AckEpoch {
-            return Err(format!("{:?} instead of ACKEPOCH", packet.kind));
+            return Err(format!("expected ACKEPOCH, but received {:?}", packet.kind));
         }
         let (last, end) = (packet.zxid, self.window.end());
+        // An observer logs only committed transactions. If it is ahead in the current epoch, it got them from
+        // a faster member, and TRUNC would remove committed data.
         if last > end && last.epoch() == self.epoch {
-            return Err(format!("it is at {last} and ahead of this follower, which is at {end}"));
+            return Err(format!("the observer has zxid {last} and is ahead of this member, which has committed only up \
+                 to {end}"));
         }
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let from_log = relay.peers.trusts_log(link) && relay.config.from_log;
@@ -246,6 +265,7 @@ impl Learner {
         self.observer_stream(link, choice, None, now)
     }
 
+    /// Starts an observer's sync stream once the log on disk has been searched.
     pub(super) fn found(&mut self, link: LinkId, view: &LogView, now: Instant) {
         let peer = self.relay.as_ref().and_then(|relay| relay.peers.get(link));
         let Some(last) = peer.filter(|p| p.stage == At::Finding).map(|p| p.last) else { return };
@@ -254,7 +274,7 @@ impl Learner {
         }
     }
 
-    /// Queues the whole stream and NEWLEADER.
+    /// Queues an observer's whole sync stream, followed by NEWLEADER.
     fn observer_stream(
         &mut self,
         link: LinkId,
@@ -262,21 +282,22 @@ impl Learner {
         floor: Option<Zxid>,
         now: Instant,
     ) -> Result<(), String> {
-        // What is not durable is not readable from the log.
+        // The log has to supply everything up to the start of the window. If the local disk has not got that
+        // far, only a snapshot is possible.
         let unreadable = floor.is_some() && *self.promises.last.get() < self.window.start();
         let choice = if unreadable { Choice::Snapshot } else { choice };
         let snapshot = matches!(choice, Choice::Snapshot | Choice::Look);
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let limit = if snapshot { relay.config.max_snap_syncs } else { relay.config.max_diff_syncs };
         if relay.peers.syncing(snapshot) >= limit {
-            return Err(format!("{limit} observers are being brought up already"));
+            return Err(format!("too many observers are synchronizing at the same time (the limit is {limit})"));
         }
         if let Some(peer) = relay.peers.get_mut(link) {
             (peer.stage, peer.snapshot, peer.heard) = (At::Syncing, snapshot, now);
             peer.from_log = floor.is_some() && !snapshot;
         }
         let text = Bytes::copy_from_slice(relay.config.text.as_bytes());
-        // A snapshot is of what is applied: everything that is committed, by then.
+        // A snapshot is taken of the applied state, so all commits have to be output before it.
         self.tell_committed();
         for item in stream(&self.window, choice, floor) {
             self.out.push_back(LearnerOutput::ToObserver { link, item });
@@ -285,10 +306,10 @@ impl Learner {
         Ok(())
     }
 
-    /// The acknowledgement of NEWLEADER: it may serve.
+    /// Handles an observer's ACK of NEWLEADER, and replies with UPTODATE.
     fn observer_synced(&mut self, link: LinkId, packet: &Packet, now: Instant) -> Result<(), String> {
         if packet.kind != PacketKind::Ack || packet.zxid != Zxid::new(self.epoch, 0) {
-            return Err(format!("{:?} {} instead of the ACK of NEWLEADER", packet.kind, packet.zxid));
+            return Err(format!("expected the ACK of NEWLEADER, but received {:?} {}", packet.kind, packet.zxid));
         }
         let needs = self.next_answer();
         if let Some(relay) = &mut self.relay
@@ -299,19 +320,22 @@ impl Learner {
             peer.answers.record_newleader(needs);
         }
         self.tell(link, Packet::bare(PacketKind::UpToDate, Zxid(-1)));
+        // Like an Oxkeeper leader, the relay pings directly after UPTODATE, so that the observer learns that
+        // pings are numbered.
         if self.has_native_leader() {
             self.ping_observers(now);
         }
         Ok(())
     }
 
-    /// What an observer says in service: most of it is the leader's to hear.
+    /// Handles a packet from an observer after UPTODATE. Requests and revalidations are forwarded to the
+    /// leader.
     fn observer_asks(&mut self, link: LinkId, packet: Packet) -> Result<(), String> {
         let needs = self.next_answer();
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let data = packet.data.clone().unwrap_or_default();
         match packet.kind {
-            // The second acknowledgement of NEWLEADER.
+            // This is the second ACK of NEWLEADER, which needs no action.
             PacketKind::Ack => {}
             PacketKind::Ping => {
                 let mut touches = Touch::decode_list(&data).map_err(|e| e.to_string())?;
@@ -330,17 +354,19 @@ impl Learner {
                 self.send(Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode()));
             }
             PacketKind::Request => {
+                // A SYNC reply does not identify its request, so the relay has to remember the sender. A
+                // write needs no such record, because its reply is the commit, which all observers get.
                 if Forwarded::decode(&data).map_err(|e| e.to_string())?.is_sync() {
                     relay.syncs.push_back(Some(link));
                 }
                 self.send(Packet { zxid: Zxid(-1), ..packet });
             }
-            other => return Err(format!("{other:?} is no observer's to send")),
+            other => return Err(format!("the observer sent an unexpected {other:?} packet")),
         }
         Ok(())
     }
 
-    /// A transaction is committed: every observer whose stream has begun is told.
+    /// Sends a committed transaction to every observer whose sync stream has begun.
     pub(super) fn inform_observers(&mut self, proposal: &Proposal, designated: Option<ServerId>) {
         let Some(relay) = &self.relay else { return };
         let packet = match designated {
@@ -357,14 +383,14 @@ impl Learner {
         }
     }
 
-    /// Passes an answer of the leader on.
+    /// Forwards a reply from the leader to an observer, if that is still connected.
     pub(super) fn answer_observer(&mut self, link: LinkId, packet: Packet) {
         if self.relay.as_ref().is_some_and(|relay| relay.peers.stage(link).is_some()) {
             self.tell(link, packet);
         }
     }
 
-    /// Pings, and gives up observers that are silent.
+    /// If the ping timer has expired, disconnects silent observers and pings the others.
     pub(super) fn relay_timeout(&mut self, now: Instant) {
         let tick = self.config.tick;
         let limit =
@@ -373,17 +399,18 @@ impl Learner {
         let silent = |p: &Peer| p.stage != At::Finding && now.since(p.heard) >= limit(p.stage);
         let gone: Vec<LinkId> = relay.peers.iter().filter(|(_, p)| silent(p)).map(|(link, _)| link).collect();
         for link in gone {
-            self.hang_up(link, "it is silent");
+            self.hang_up(link, "the observer was silent for too long (see initLimit and syncLimit)");
         }
         self.ping_observers(now);
     }
 
-    /// The lowest round of the leader that this follower has not answered yet.
+    /// The lowest round of the leader that this relay has not answered yet.
     fn next_answer(&self) -> Round {
         self.pings.last.map_or(Round::NEWLEADER, |ping| ping.round).next()
     }
 
-    /// Passes on what a ping of the leader proves. Observers are pinged at about the rate of the regular rounds.
+    /// Handles a ping from the leader on behalf of the observers: vouches for their answers, and pings them
+    /// at about the rate of the leader's regular rounds.
     pub(super) fn relay_ping(&mut self, ping: Ping, now: Instant) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(vouched) = ping.vouched {
@@ -391,8 +418,9 @@ impl Learner {
                 peer.answers.confirm(vouched);
             }
         }
-        // The timer runs for two intervals, so this is half an interval after the last ping. A timer that is further
-        // away was set before the leader's interval was known.
+        // The timer is set to two intervals, so the first condition holds once half an interval has passed
+        // since the observers were last pinged. A timer that is further away than two intervals was set
+        // before the leader's interval was known.
         let left = relay.next_ping.since(now);
         if left <= ping.interval * 3 / 2 || left > ping.interval * 2 {
             relay.next_ping = now;
@@ -400,14 +428,17 @@ impl Learner {
         }
     }
 
-    /// Under any other leader than Oxkeeper these are ZooKeeper's pings, which promise nothing.
+    /// Pings all observers that have been sent UPTODATE. If the leader is not an Oxkeeper server, these are
+    /// plain ZooKeeper pings, which vouch for nothing.
     fn ping_observers(&mut self, now: Instant) {
         let Some(relay) = &mut self.relay else { return };
-        // While the leader's own pings wait behind a large proposal, the timer shows that this relay is alive.
+        // Normally the leader's pings trigger those of the relay. The timer takes over while they are queued
+        // after a large proposal, so that the observers still see that the relay is alive.
         let interval = self.pings.last.map(|ping| ping.interval * 2);
         relay.next_ping = now + interval.unwrap_or(self.config.tick / 2);
         if interval.is_none() && now.since(self.heard) > self.config.tick {
-            // An observer takes such a ping as a sign that the leader is alive, and keeps answering its clients.
+            // The leader has been silent for a tick. An observer would take a plain ping as a sign that the
+            // leader is alive, and would keep answering its clients.
             return;
         }
         relay.round = relay.round.next();

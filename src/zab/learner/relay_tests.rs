@@ -1,4 +1,5 @@
-//! Transcripts of a follower that serves observers: what goes in, what comes out, line by line.
+//! Unit tests for a follower that serves observers. Each test feeds it inputs and compares its outputs, which
+//! are rendered as lines of text.
 
 use super::tests::{Rig, entry, z};
 use super::*;
@@ -35,14 +36,14 @@ impl Rig {
         self.from(link, Packet::with(kind, z(3, 0), info))
     }
 
-    /// An observer with this history registers: what it is sent.
+    /// Registers an observer whose last zxid is `last`, and returns what the relay sends to it.
     fn registers(&mut self, link: LinkId, id: i64, last: Zxid) -> Vec<String> {
         let told = self.comes(link, PacketKind::ObserverInfo, id, 0);
         assert_eq!(told, [format!("{}< LeaderInfo 0x500000000", link.0)]);
         self.from(link, Packet::with(PacketKind::AckEpoch, last, encode_number(3)))
     }
 
-    /// An observer that serves.
+    /// Connects an observer and takes it all the way to UPTODATE.
     pub(super) fn observed(&mut self, link: LinkId, id: i64) {
         self.registers(link, id, z(3, 2));
         let told = self.from(link, Packet::bare(PacketKind::Ack, z(5, 0)));
@@ -72,7 +73,7 @@ fn an_observer_is_brought_up_and_told_of_commits() {
     let told = ["2< Inform 0x500000001", "commit 0x500000001"];
     assert_eq!(rig.bare(PacketKind::Commit, z(5, 1)), told, "its stream has begun");
     assert_eq!(rig.from(A, Packet::bare(PacketKind::Ack, z(5, 0))), ["2< UpToDate 0xffffffffffffffff"]);
-    assert_eq!(rig.from(A, Packet::bare(PacketKind::Ack, z(5, 0))), NOTHING, "behind UPTODATE once more");
+    assert_eq!(rig.from(A, Packet::bare(PacketKind::Ack, z(5, 0))), NOTHING, "the second ACK, after UPTODATE, is ignored");
     assert_eq!((rig.learner.synced_observers(), rig.learner.observers()), (1, vec![A]));
     rig.say(LearnerInput::ObserverLost { link: A });
     rig.proposal(z(5, 2));
@@ -114,7 +115,7 @@ fn whoever_is_no_observer_of_this_history_is_turned_away() {
     assert_eq!(rig.comes(A, PacketKind::ObserverInfo, 9, 1), ["2 closed: it knows a later configuration"]);
     let own = "2 closed: it calls itself server.2, as this member does";
     assert_eq!(rig.comes(A, PacketKind::ObserverInfo, 2, 0), [own]);
-    // Another follower was faster: nothing that is committed is cut.
+    // The observer got these commits from a faster follower, and must not be made to truncate them.
     let ahead = "2 closed: it is at 0x500000009 and ahead of this follower, which is at 0x300000002";
     assert_eq!(rig.registers(A, 9, z(5, 9)), [ahead]);
     rig.observed(A, 9);
@@ -141,7 +142,7 @@ fn answers_go_to_whoever_asked_first() {
     assert_eq!(sync(&mut rig), ["2< Sync 0x0"]);
     assert_eq!(sync(&mut rig), ["synced"]);
     rig.say(LearnerInput::ObserverLost { link: A });
-    assert_eq!(sync(&mut rig), NOTHING, "it has gone");
+    assert_eq!(sync(&mut rig), NOTHING, "the observer has disconnected");
 
     rig.observed(B, 8);
     let touch = |session| Touch { session: SessionId(session), timeout: 30 };

@@ -1,10 +1,15 @@
-//! The learner's synchronisation: DIFF, TRUNC, SNAP, NEWLEADER, UPTODATE.
+//! The learner's synchronization phase (phase 2 of the ZAB paper).
+//!
+//! The learner receives DIFF, TRUNC or SNAP, the transactions that it lacks, and NEWLEADER. It acknowledges
+//! NEWLEADER once all of that is on disk, and starts to serve when UPTODATE arrives.
 //!
 //! # Invariants
 //!
-//! * `currentEpoch` is asked for behind the history that belongs to it, in the one queue of the disk.
-//! * After a cut or a snapshot nothing is taken before the database was read anew from the disk.
-//! * A cut that ended elsewhere ends the connection: the next leader is told the new end.
+//! * The write of `currentEpoch` is queued after the history that belongs to that epoch, and the disk
+//!   processes its queue in order.
+//! * After TRUNC or SNAP, no packet is processed until the database has been reloaded from disk.
+//! * If a truncation does not end at the requested zxid, the learner disconnects. It reports its new last
+//!   zxid when it connects again.
 
 use super::{Learner, LearnerOutput, Stage};
 use crate::config::quorum::Ensemble;
@@ -15,12 +20,13 @@ use crate::zab::types::Proposal;
 use crate::zab::window::Window;
 
 impl Learner {
-    /// The first packet behind ACKEPOCH.
+    /// Handles the first packet after ACKEPOCH, which says how the learner is synchronized.
     pub(super) fn sync_begins(&mut self, packet: &Packet) -> Result<(), String> {
         if mutant::on("epoch-before-history") {
             self.out.push_back(LearnerOutput::PersistCurrent(self.epoch));
         }
         match packet.kind {
+            // The local history is a prefix of the leader's, and the missing transactions follow.
             PacketKind::Diff => {
                 self.stage = Stage::Syncing;
                 if mutant::on("serves-before-synced") {
@@ -28,27 +34,31 @@ impl Learner {
                 }
             }
             PacketKind::Snap if packet.zxid.0 < 0 || packet.zxid.epoch() > self.epoch => {
-                return Err(format!("a snapshot of {} in epoch {}", packet.zxid, self.epoch));
+                return Err(format!("the leader announced a snapshot with zxid {}, which is not valid in epoch {}", packet.zxid, self.epoch));
             }
+            // The local history is replaced with the snapshot that follows.
             PacketKind::Snap => self.stage = Stage::Receiving,
+            // The local log ends with proposals that are not part of the leader's committed history. They may
+            // have been applied when the log was loaded, so the database is reloaded as well.
             PacketKind::Trunc => {
                 self.stage = Stage::Reloading { to: Some(packet.zxid) };
                 self.out.push_back(LearnerOutput::Truncate(packet.zxid));
             }
-            other => return Err(format!("{other:?} instead of DIFF, TRUNC or SNAP")),
+            other => return Err(format!("expected DIFF, TRUNC or SNAP from the leader, but received {other:?}")),
         }
         Ok(())
     }
 
     pub(super) fn snapshot_received(&mut self, zxid: Zxid) -> Result<(), String> {
         if self.stage != Stage::Receiving {
-            return Err("a snapshot that was not announced".into());
+            return Err("the leader sent a snapshot without a preceding SNAP packet".into());
         }
         self.stage = Stage::Reloading { to: None };
         self.out.push_back(LearnerOutput::Install(zxid));
         Ok(())
     }
 
+    /// Continues with the database that was reloaded after a truncation or a snapshot.
     pub(super) fn reloaded(
         &mut self,
         last: Durable<Zxid>,
@@ -63,22 +73,25 @@ impl Learner {
         (self.last, self.told) = (end, end);
         self.uncommitted.clear();
         self.to_ack.clear();
-        // The zxid of an epoch's beginning stands in no log.
+        // If the log does not end at the requested zxid, this member never had that transaction, and
+        // appending to the log would leave a gap. A zxid with counter 0 is exempt, because it marks the start
+        // of an epoch and is never in a log.
         if let Some(to) = to.filter(|to| end != *to && to.counter() != 0)
             && !mutant::on("truncation-unchecked")
         {
-            return Err(format!("the log was to be cut behind {to} and ends with {end}"));
+            return Err(format!("the leader asked to truncate the log to {to}, but after truncation it ends at {end}"));
         }
         self.stage = Stage::Syncing;
         self.release()
     }
 
-    /// Until UPTODATE.
+    /// Handles the packets of the sync stream, up to and including UPTODATE.
     pub(super) fn before_service(&mut self, packet: Packet) -> Result<(), String> {
         match packet.kind {
             PacketKind::Proposal => {
                 let proposal = proposal(&packet)?;
-                // What a snapshot brought, or was queued twice while we joined.
+                // Skip a transaction that the snapshot already contained, or that the leader queued twice
+                // while this learner was joining.
                 if proposal.zxid > self.last { self.append(proposal) } else { Ok(()) }
             }
             PacketKind::Commit => self.commit(packet.zxid),
@@ -86,23 +99,26 @@ impl Learner {
             PacketKind::Inform | PacketKind::InformAndActivate => self.inform(packet),
             PacketKind::NewLeader => self.new_leader(&packet),
             PacketKind::UpToDate => self.up_to_date(),
-            // Not ours to answer before the leader counts us in: it expects an ACK first.
+            // Pings are not answered yet, because the leader expects the ACK of NEWLEADER as the next packet.
             PacketKind::Ping => Ok(()),
-            other => Err(format!("{other:?} before UPTODATE")),
+            other => Err(format!("the leader sent an unexpected {other:?} packet before UPTODATE")),
         }
     }
 
-    /// Everything of the leader's history is here, or on its way to the disk.
+    /// Handles NEWLEADER, which marks the end of the leader's history. All of that history has been passed to
+    /// the disk, but may not be durable yet.
     fn new_leader(&mut self, packet: &Packet) -> Result<(), String> {
         if self.stage != Stage::Syncing || packet.zxid != Zxid::new(self.epoch, 0) {
-            return Err(format!("NEWLEADER {} in epoch {}", packet.zxid, self.epoch));
+            return Err(format!("the leader sent an unexpected NEWLEADER with zxid {} in epoch {}", packet.zxid, self.epoch));
         }
+        // NEWLEADER carries the leader's newest configuration. It counts as proposed now, and UPTODATE
+        // activates it.
         let text = packet.data.as_deref().filter(|d| d.len() > 1 && self.config.reconfig);
         if let Some(ensemble) = text.and_then(|d| Ensemble::parse(std::str::from_utf8(d).ok()?, true).ok()) {
             self.out.push_back(LearnerOutput::ConfigSeen(Box::new(ensemble.clone())));
             self.seen = Some(Box::new(ensemble));
         }
-        // What the leader committed it does not want to be acknowledged again.
+        // Transactions that arrived with their COMMIT need no ACK of their own.
         let committed = self.window.end();
         self.to_ack.retain(|zxid| *zxid > committed);
         self.stage = Stage::Adopting { end: self.last };
@@ -111,6 +127,10 @@ impl Learner {
             self.send(Packet::bare(PacketKind::Ack, Zxid::new(self.epoch, 0)));
             return Ok(());
         }
+        // In the paper, the follower accepts the history and sets `f.a` in one atomic step. Here the same
+        // safety comes from the order of the writes: first the history, then `currentEpoch`. After a crash in
+        // between, the member simply has its old epoch. In the opposite order it could win an election with
+        // the new epoch but an incomplete history, and committed transactions would be lost.
         self.out.push_back(LearnerOutput::PersistCurrent(self.epoch));
         if mutant::on("newleader-acked-early") {
             self.stage = Stage::Waiting;
@@ -119,7 +139,10 @@ impl Learner {
         Ok(())
     }
 
-    /// History and epoch are durable: the leader may count on us.
+    /// Acknowledges NEWLEADER (ACK-LD in the paper) once both the history and `currentEpoch` are on disk.
+    ///
+    /// The leader treats its initial history as committed when a quorum has sent this ACK, so both must
+    /// survive a crash.
     pub(super) fn adopted(&mut self, now: Instant) {
         if let Stage::Adopting { end } = self.stage
             && *self.promises.current.get() == self.epoch
@@ -129,19 +152,24 @@ impl Learner {
             self.pings.record_answer(Round::NEWLEADER, now);
             self.stage = Stage::Waiting;
             self.send(Packet::bare(PacketKind::Ack, Zxid::new(self.epoch, 0)));
+            // Proposals that reached the disk in the meantime can be acknowledged now.
             self.acknowledge();
         }
     }
 
+    /// Handles UPTODATE (COMMIT-LD in the paper): the leader is established, and this learner may serve
+    /// clients.
     fn up_to_date(&mut self) -> Result<(), String> {
         if self.stage != Stage::Waiting {
-            return Err("UPTODATE before NEWLEADER was acknowledged".into());
+            return Err("the leader sent UPTODATE before this member had acknowledged NEWLEADER".into());
         }
         if let Some(ensemble) = self.seen.take() {
             self.out.push_back(LearnerOutput::ConfigActive { ensemble, designated: None });
         }
         let adopted = *self.promises.current.get();
-        invariant!(adopted == self.epoch, "epoch {} is served, and {adopted} is adopted", self.epoch);
+        invariant!(adopted == self.epoch, "about to serve in epoch {}, but currentEpoch on disk is {adopted}", self.epoch);
+        // ZooKeeper's learners acknowledge NEWLEADER a second time here, so this one does too. The leader
+        // ignores that ACK.
         self.send(Packet::bare(PacketKind::Ack, Zxid::new(self.epoch, 0)));
         self.stage = Stage::Serving;
         self.out.push_back(LearnerOutput::Serve { epoch: self.epoch });
@@ -149,12 +177,12 @@ impl Learner {
     }
 }
 
-/// The transaction of a PROPOSAL or INFORM.
+/// Extracts the transaction from a PROPOSAL or INFORM, and checks that it has the same zxid as the packet.
 pub(super) fn proposal(packet: &Packet) -> Result<Proposal, String> {
-    let bytes = packet.data.clone().ok_or("a proposal without a transaction")?;
+    let bytes = packet.data.clone().ok_or("the leader sent a proposal without a transaction")?;
     let proposal = Proposal { zxid: packet.zxid, bytes };
     match proposal.inner_zxid() == Some(packet.zxid) {
         true => Ok(proposal),
-        false => Err(format!("the proposal {} carries another zxid", packet.zxid)),
+        false => Err(format!("the leader sent proposal {}, but the transaction in it has a different zxid", packet.zxid)),
     }
 }

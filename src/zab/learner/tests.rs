@@ -1,4 +1,5 @@
-//! Transcripts of a learner: what goes in, what comes out, line by line.
+//! Unit tests for the learner. Each test feeds it inputs and compares its outputs, which are rendered as
+//! lines of text.
 
 use super::*;
 use crate::disk::{Durable, Synced};
@@ -29,7 +30,7 @@ pub(super) struct Rig {
 }
 
 impl Rig {
-    /// Server 2 with the log (3,1), (3,2) and accepted epoch 4.
+    /// Creates a learner with id 2, the transactions (3,1) and (3,2) in its log, and accepted epoch 4.
     fn new(observer: bool) -> Rig {
         Rig::with_relay(observer, None)
     }
@@ -78,7 +79,7 @@ impl Rig {
         self.with(PacketKind::LeaderInfo, z(epoch, 0), encode_number(PROTOCOL))
     }
 
-    /// It has accepted epoch 5.
+    /// Creates a learner that has accepted epoch 5.
     fn registered(observer: bool) -> Rig {
         Rig::new(observer).accepts()
     }
@@ -91,12 +92,12 @@ impl Rig {
         rig
     }
 
-    /// It serves, with nothing under way.
+    /// Creates a learner that serves clients and has no pending proposals.
     fn serving(observer: bool) -> Rig {
         Rig::registered(observer).serves()
     }
 
-    /// A follower that serves observers, with nothing under way.
+    /// Creates a follower that serves observers and has no pending proposals.
     pub(super) fn relaying(relay: RelayConfig) -> Rig {
         Rig::with_relay(false, Some(relay)).accepts().serves()
     }
@@ -171,14 +172,14 @@ fn newleader_is_acknowledged_when_history_and_then_epoch_are_durable() {
     assert_eq!(rig.proposal(z(3, 3)), ["append 0x300000003"]);
     assert_eq!(rig.bare(PacketKind::Commit, z(3, 3)), ["commit 0x300000003"]);
     assert_eq!(rig.proposal(z(3, 4)), ["append 0x300000004"], "not committed");
-    assert_eq!(rig.bare(PacketKind::NewLeader, z(5, 0)), ["current 5"], "behind the appends");
-    assert_eq!(rig.bare(PacketKind::Ping, z(3, 4)), [""; 0], "not ours to answer yet");
+    assert_eq!(rig.bare(PacketKind::NewLeader, z(5, 0)), ["current 5"], "the epoch is written after the appends");
+    assert_eq!(rig.bare(PacketKind::Ping, z(3, 4)), [""; 0], "pings are not answered yet");
     assert_eq!(rig.say(LearnerInput::Logged(durable(z(3, 3)))), [""; 0]);
     assert_eq!(rig.say(LearnerInput::Current(durable(5))), [""; 0], "the history is not durable");
     assert_eq!(
         rig.say(LearnerInput::Logged(durable(z(3, 4)))),
         ["> Ack 0x500000000", "> Ack 0x300000004"],
-        "the committed one needs none"
+        "the committed transaction needs no ACK"
     );
     assert_eq!(rig.bare(PacketKind::Commit, z(3, 4)), ["commit 0x300000004"], "before UPTODATE");
     assert_eq!(rig.bare(PacketKind::UpToDate, Zxid(-1)), ["> Ack 0x500000000", "serve 5"]);
@@ -232,7 +233,7 @@ fn after_a_cut_nothing_is_taken_before_the_disk_has_answered() {
     let mut rig = Rig::registered(false);
     rig.bare(PacketKind::Trunc, z(3, 0));
     let before = LearnerInput::Reloaded { last: durable(z(2, 9)), window: Vec::new() };
-    assert_eq!(rig.say(before), [""; 0], "the beginning of an epoch stands in no log");
+    assert_eq!(rig.say(before), [""; 0], "the start of an epoch is never in a log");
     assert_eq!(rig.proposal(z(3, 1)), ["append 0x300000001"]);
 }
 
@@ -265,7 +266,7 @@ fn nothing_of_a_later_epoch_than_the_leaders_is_taken() {
 #[test]
 fn observers_log_what_is_committed() {
     let mut rig = Rig::serving(true);
-    assert_eq!(rig.proposal(z(5, 1)), [""; 0], "not theirs");
+    assert_eq!(rig.proposal(z(5, 1)), [""; 0], "observers ignore proposals");
     assert_eq!(
         rig.with(PacketKind::Inform, z(5, 1), entry(z(5, 1)).bytes),
         ["append 0x500000001", "commit 0x500000001"]

@@ -1,11 +1,12 @@
-//! Tests of the parent module.
+//! Tests of reconfiguration, and of the choice of the designated leader.
 
 use super::*;
 
 const V5: u64 = 0x1_0000_0005;
 const V9: u64 = 0x1_0000_0009;
 
-/// `1 2 3+ 4o@h9`: voters, `o` observes, `@` stands at another host.
+/// Builds a configuration from a list of ids such as `1 2 3 4o@h9`. The suffix `o` marks an observer, and `@`
+/// sets a different host.
 fn ensemble(members: &str, version: u64) -> Ensemble {
     let line = |word: &str| {
         let (who, host) = word.split_once('@').unwrap_or((word, "h"));
@@ -70,7 +71,7 @@ fn whoever_changes_its_part_leaves_and_takes_the_new_one_at_once() {
     assert!(m.observes());
     let out = activate(&mut m, &ensemble("1 2 3 4", V9), 3, Some(3));
     assert_eq!(out.next, next(PeerState::Following, 3, V9));
-    // Whoever is dropped goes on as a follower without a vote.
+    // A member that is removed continues as a follower without a vote.
     let mut m = member(1, "1 2 3");
     let out = activate(&mut m, &ensemble("2 3", V5), 3, Some(3));
     assert_eq!(out, Activated { changed: true, leave: false, next: None });
@@ -123,7 +124,8 @@ fn otherwise_the_voter_that_acknowledged_most_leads() {
     assert_eq!(choose(1, "1 2 3 4", "2 3 4", &[1, 2, 3, 4], &[&[1, 3, 4], &[1, 4]]), Some(4));
     assert_eq!(choose(1, "1 2 3 4", "2 3 4", &[1, 2, 3, 4], &[&[1, 3, 4], &[1]]), Some(3));
     assert_eq!(choose(1, "1 2 3", "2 3", &[1, 3], &[&[1, 2]]), Some(3));
-    // A joiner may lead, but an old voter is preferred as soon as one acknowledged more.
+    // A new member may be designated, but a voter of the old configuration is preferred once one has
+    // acknowledged a later proposal.
     assert_eq!(choose(3, "1 2 3", "0 1 2", &[0, 1, 3], &[]), Some(0));
     assert_eq!(choose(3, "1 2 3", "0 1 2", &[0, 1, 3], &[&[0, 1, 3]]), Some(1));
     assert_eq!(choose(3, "1 2 3", "1 2", &[3], &[]), None);

@@ -1,4 +1,4 @@
-//! Tests of the parent module.
+//! Tests of the quorum rules.
 
 use super::*;
 use proptest::prelude::*;
@@ -43,7 +43,8 @@ fn nobody_agrees_in_an_empty_configuration() {
     assert!(!none.holds(&set(&[])) && !none.holds(&set(&[1])));
 }
 
-/// ZOOKEEPER-479: groups were counted wrongly when the set held members of few of them.
+/// Regression test for ZOOKEEPER-479, in which groups were miscounted if the set had members of only a few of
+/// them.
 #[test]
 fn most_groups_have_to_be_won_by_most_of_their_weight() {
     let nine = quorum(&(members(9, 0) + "group.1=1:2:3\ngroup.2=4:5:6\ngroup.3=7:8:9\n"));
@@ -59,7 +60,7 @@ fn members_without_weight_and_groups_without_weight_do_not_count() {
     let text = members(9, 0)
         + "group.1=1:2:3\ngroup.2=4:5:6\ngroup.3=7:8:9\nweight.7=0\nweight.8=0\nweight.9=0\nweight.1=3\n";
     let q = quorum(&text);
-    // Two groups are left: both are needed. Server 1 alone wins its group.
+    // Only two groups have any weight, so both are needed. Server 1 alone has the majority in its group.
     assert!(q.holds(&set(&[1, 4, 5])));
     assert!(!q.holds(&set(&[2, 3, 4, 5])));
     assert!(!q.holds(&set(&[1, 7, 8, 9])));
@@ -78,7 +79,7 @@ fn while_a_reconfiguration_is_pending_both_configurations_have_to_agree() {
     assert_eq!(both.voters(), set(&[1, 2, 3, 4, 5]));
     assert!(both.votes(ServerId(5)) && !Quorums::from(old.clone()).votes(ServerId(5)));
     assert_eq!(both.newest().version(), 5);
-    // What was seen earlier than the active one does not count.
+    // A proposed configuration that is older than the active one is ignored.
     let after = Quorums::new(new.clone(), Some(old));
     assert_eq!((after.next(), after.newest()), (None, &new));
 }

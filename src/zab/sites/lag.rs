@@ -1,12 +1,12 @@
-//! How far a member of the standby site is behind the leader.
+//! Measures how far a member of the standby site lags behind the leader.
 //!
-//! The leader's heartbeats say where its log ends. Once the own log has reached such a position, the own copy is
-//! complete up to the moment at which that heartbeat came.
+//! Each heartbeat of the leader carries the last zxid of its log. Once the local log has reached that zxid,
+//! the local copy is complete up to the time at which that heartbeat arrived.
 //!
 //! # Invariants
 //!
-//! * All times are of the own monotonic clock.
-//! * A sample that is dropped makes the lag look greater, never less.
+//! * All times are taken from the local monotonic clock.
+//! * Dropping a sample can make the lag look larger, but never smaller.
 
 use crate::limits::LAG_SAMPLES;
 use crate::peer::Lag;
@@ -15,10 +15,12 @@ use std::collections::VecDeque;
 
 #[derive(Debug)]
 pub(super) struct LagTracker {
-    /// Positions of the leader that the own log has not reached, and when they were told. Both ascend.
+    /// The leader's zxids that the local log has not reached yet, each with the time at which it was
+    /// reported. Both are in ascending order.
     samples: VecDeque<(Zxid, Instant)>,
+    /// The last zxid of the local log.
     own: Zxid,
-    /// The copy is complete up to this moment.
+    /// The local copy is complete up to this time.
     complete: Option<Instant>,
     begun: Instant,
 }
@@ -29,8 +31,10 @@ impl LagTracker {
     }
 
     pub fn leader_is_at(&mut self, last: Zxid, now: Instant) {
-        // A new leader may lack what the one before had only proposed.
+        // The zxid can go backwards, because a new leader may lack transactions that its predecessor had only
+        // proposed.
         self.samples.truncate(self.samples.partition_point(|(zxid, _)| *zxid < last));
+        // Keep every second sample, so that memory stays bounded during a long outage.
         if self.samples.len() >= LAG_SAMPLES {
             self.samples = self.samples.iter().copied().step_by(2).collect();
         }
@@ -43,17 +47,19 @@ impl LagTracker {
         self.complete = self.samples.drain(..reached).next_back().map(|(_, at)| at).or(self.complete);
     }
 
-    /// When a leader was heard last.
+    /// When the last heartbeat of a leader arrived.
     pub fn last_contact(&self) -> Option<Instant> {
         self.samples.back().map(|(_, at)| *at).or(self.complete)
     }
 
-    /// `None` if the copy was never known to be complete.
+    /// The lag at the time of the leader's last heartbeat, or `None` if the local copy was never known to be
+    /// complete.
     pub fn at_last_contact(&self) -> Option<Lag> {
         self.complete.and(self.last_contact()).map(|contact| self.at(contact))
     }
 
-    /// The time grows while no leader is heard. Transactions of epochs before the leader's are not counted.
+    /// The lag at `now`. The time keeps growing while no leader is reachable. Only transactions of the
+    /// leader's epoch are counted.
     pub fn at(&self, now: Instant) -> Lag {
         let millis = now.since(self.complete.unwrap_or(self.begun)).as_millis();
         let transactions = self.samples.back().map_or(0, |(leader, _)| {

@@ -1,18 +1,27 @@
-//! Two sites: the active one votes, the standby one observes, and a promotion exchanges them.
+//! Coordinates an ensemble that spans two sites. The members of the *active* site vote, those of the
+//! *standby* site observe, and a *promotion* swaps the two roles.
 //!
-//! A promotion begins the next [`Generation`]. Members learn of it from heartbeats and store it as their accepted epoch.
-//! From then on the ordinary rules of epochs keep the old site from leading them.
+//! Each promotion starts a new [`Generation`], which is a range of epochs. Members learn of it from
+//! heartbeats, and store its first epoch as their `acceptedEpoch`. From then on, ZAB's ordinary epoch rule
+//! prevents a leader of the old site from leading them.
+//!
+//! A generation is *confirmed* when a member knows that no later one exists. A confirmation comes with a
+//! *floor*: the last zxid of the most advanced copy of the data among the members that gave the confirmation.
 //!
 //! # Invariants
 //!
-//! * The generation only grows. Two operators who promote at once begin the same one.
-//! * A member votes only in a confirmed generation. It is confirmed by a majority of the standby site (a later
-//!   generation would need one of them), by a member of the active site that has it confirmed, or by an operator.
-//! * A confirmation holds only while the site stays alive. It is not stored, and a voter drops it as soon as it hears
-//!   no majority of either site. From then on the site looks lost to an operator, who may promote the other one. A lone
-//!   survivor that kept its confirmation would pass it on to members that restart, and both sites would serve.
-//! * The first leader of a generation holds the floor: the end of the most advanced copy among those who confirmed it.
-//!   The old voters confirm a planned switch after they have stopped, so that it loses no committed transaction.
+//! * The generation never decreases. If two operators promote at the same time, both start the same
+//!   generation.
+//! * A member votes only in a confirmed generation. The confirmation comes from a majority of the standby
+//!   site (a later generation would need one of those members), from a member of the active site that already
+//!   has it, or from an operator.
+//! * A confirmation is valid only while the site stays alive. It is not persisted, and a voter drops it as
+//!   soon as it is in contact with no majority of either site. From then on the site looks lost to an
+//!   operator, who may promote the other one. If a lone survivor kept its confirmation, it would pass it to
+//!   members that restart, and both sites would serve.
+//! * The first leader of a generation has every transaction up to the floor. In a planned switch, the old
+//!   voters confirm the new generation only after they have stopped voting, so no committed transaction is
+//!   lost.
 
 mod lag;
 mod promotion;
@@ -31,42 +40,45 @@ use std::time::Duration;
 
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(HEARTBEAT_TIMEOUT_MS);
 
-/// What one member knows of both sites.
+/// One member's view of both sites.
 #[derive(Debug)]
 pub struct Sites {
     me: ServerId,
-    /// The ensemble while the first site votes, and while the second one does.
+    /// The configuration in which the first site votes, and the one in which the second site votes.
     quorums: [Quorum; 2],
     generation: Generation,
-    /// `None` until the generation is confirmed.
+    /// The zxid that the first leader of this generation must have. It is `None` until the generation is
+    /// confirmed.
     floor: Option<Zxid>,
-    /// The last heartbeat of each member that answers, this one included, and when it came.
+    /// The last heartbeat of each reachable member, including this one, and when it arrived.
     members: BTreeMap<ServerId, (Heartbeat, Instant)>,
     lag: LagTracker,
-    /// When this member started or entered the generation.
+    /// When this member started, or entered the current generation.
     entered: Instant,
     next_heartbeat: Instant,
-    /// A planned switch is asked for until then.
+    /// If an operator has requested a planned switch on this member, the time at which the request expires.
     switch_until: Option<Instant>,
-    /// An unplanned promotion that waits for this site's members to answer.
+    /// An unplanned promotion that is waiting for fresh heartbeats from the members of this site.
     take_over: Option<TakeOver>,
 }
 
-/// The sites as metrics and console show them.
+/// The state of the sites, for the metrics and the console.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SiteStatus {
-    /// The newest one that this member has heard of.
+    /// The newest generation that this member knows of.
     pub generation: Generation,
-    /// This member has a vote and may not use it, because nobody has confirmed the generation in time.
+    /// Whether this member is a voter that cannot vote, because the generation has not been confirmed in
+    /// time.
     pub unconfirmed: bool,
-    /// What this member lacks now; `None` unless it belongs to the standby site.
+    /// How far this member currently lags. It is `None` unless the member belongs to the standby site.
     pub lag: Option<Lag>,
-    /// Members of the standby site that do not answer or do not serve.
+    /// The number of members of the standby site that are unreachable or not serving.
     pub standby_away: usize,
 }
 
 impl Sites {
-    /// `ensemble` is the configured one, and `second` names some of its observers.
+    /// Creates the view of member `me`. `ensemble` is the configuration as written, and `second` lists the
+    /// observers in it that form the second site.
     pub fn new(
         me: ServerId,
         ensemble: &Ensemble,
@@ -88,56 +100,58 @@ impl Sites {
         }
     }
 
-    /// The newest one that this member has heard of.
+    /// The newest generation that this member knows of.
     pub fn generation(&self) -> Generation {
         self.generation
     }
 
-    /// The ensemble of this generation.
+    /// The configuration of the current generation, whose voters are the active site.
     pub fn active(&self) -> &Quorum {
         &self.quorums[usize::from(self.generation.is_of_second_site())]
     }
 
-    /// The ensemble of the next generation.
+    /// The configuration of the next generation, whose voters are the standby site.
     fn standby(&self) -> &Quorum {
         &self.quorums[usize::from(!self.generation.is_of_second_site())]
     }
 
-    /// Would a promotion give this member a vote?
+    /// Whether this member belongs to the standby site, so that a promotion would make it a voter.
     pub fn stands_by(&self) -> bool {
         self.standby().votes(self.me)
     }
 
-    /// Is this generation known to be the newest?
+    /// Whether the current generation is known to be the newest.
     pub fn is_confirmed(&self) -> bool {
         self.floor.is_some()
     }
 
-    /// May a member with this copy lead?
+    /// Whether a member whose history ends at `position` may become leader.
     pub fn may_lead(&self, position: Position) -> bool {
+        // A member that has adopted an epoch of this generation got its history from a leader that already
+        // met the floor.
         let adopted = Generation::of(position.epoch) == self.generation;
         self.floor.is_some_and(|floor| adopted || position.last >= floor || mutant::on("switch-loses-writes"))
     }
 
-    /// Goes on in a later generation.
+    /// Moves to a later generation, which starts out unconfirmed.
     pub fn enter(&mut self, generation: Generation, now: Instant) {
-        invariant!(generation > self.generation, "generation {generation} follows {}", self.generation);
+        invariant!(generation > self.generation, "generation {generation} is not later than the current generation {}", self.generation);
         (self.generation, self.floor, self.switch_until) = (generation, None, None);
         self.take_over = None;
         (self.lag, self.entered) = (LagTracker::new(now), now);
     }
 
-    /// Each floor is enough by itself, so the lowest one counts.
+    /// Confirms the generation. Each confirmation is sufficient by itself, so the lowest floor applies.
     fn confirm(&mut self, floor: Zxid) {
         self.floor = Some(self.floor.map_or(floor, |known| known.min(floor)));
     }
 
-    /// Takes the heartbeat of another member. Only members of the two sites are heard.
+    /// Handles a heartbeat from another member. Senders that belong to neither site are ignored.
     pub fn hear(&mut self, from: ServerId, heartbeat: Heartbeat, now: Instant) {
         if !self.quorums.iter().any(|site| site.votes(from)) {
             return;
         }
-        // After a pause of this process, the gap has to be noticed before fresh heartbeats hide it.
+        // If this process was paused, the loss of contact has to be noticed before fresh heartbeats hide it.
         self.expire(now);
         self.members.insert(from, (heartbeat, now));
         if heartbeat.generation > self.generation {
@@ -146,6 +160,8 @@ impl Sites {
         if heartbeat.generation < self.generation {
             return;
         }
+        // A voter takes its confirmation from another voter or from a majority of the standby site. Any other
+        // member uses the leader's heartbeats to measure its lag.
         if self.active().votes(self.me) {
             let floor = if self.active().votes(from) { heartbeat.floor } else { self.floor_by_standby() };
             floor.into_iter().for_each(|floor| self.confirm(floor));
@@ -155,8 +171,10 @@ impl Sites {
         self.complete_take_over(now);
     }
 
-    /// The floor, if a majority of the standby site is in this generation. Members without data count in a new ensemble
-    /// alone: later they may have lost a newer generation with their disks.
+    /// Returns the floor if a majority of the standby site is in this generation.
+    ///
+    /// Members without data count only in the first generation. After that, they may have lost the record of
+    /// a newer generation together with their disks.
     fn floor_by_standby(&self) -> Option<Zxid> {
         let counts =
             |heartbeat: &Heartbeat| heartbeat.position.is_some() || self.generation == Generation::FIRST;
@@ -164,19 +182,20 @@ impl Sites {
         self.majority(self.standby(), counts).then_some(best)
     }
 
-    /// The election connection to a member is gone.
+    /// Reports that the election connection to `peer` has closed.
     pub fn lost(&mut self, peer: ServerId, now: Instant) {
         self.members.remove(&peer);
         self.expire(now);
     }
 
-    /// Forgets silent members, requests whose time is over, and a confirmation that no majority backs any more.
+    /// Forgets silent members and expired requests, and drops a confirmation that no majority supports any
+    /// more.
     pub fn expire(&mut self, now: Instant) {
         let me = self.me;
         self.members.retain(|id, (_, heard)| *id == me || now.since(*heard) < HEARTBEAT_TIMEOUT);
         self.switch_until.take_if(|until| now >= *until);
         self.take_over.take_if(|take_over| take_over.has_expired(now));
-        // A member that has not heard of a new generation yet is alive all the same.
+        // A member that has not learned of the new generation yet still counts as alive.
         let heard: BTreeSet<ServerId> = self.members.keys().copied().chain([me]).collect();
         let is_backed = self.active().holds(&heard) || self.floor_by_standby().is_some();
         let is_kept = mutant::on("survivor-confirms") || mutant::on("old-site-wins");
@@ -185,10 +204,13 @@ impl Sites {
         }
     }
 
-    /// Takes this member's own state, and completes it. Returns it if it is to be sent now.
+    /// Records this member's own state, and fills in the fields of `own` that this type maintains. Returns
+    /// the heartbeat if it should be sent now.
     pub fn update(&mut self, mut own: Heartbeat, now: Instant) -> Option<Heartbeat> {
         self.expire(now);
-        // A voter goes on serving for `syncLimit` after its site has gone, so its own state proves nothing for long.
+        // Serving clients confirms the generation. However, a voter keeps serving for `syncLimit` after the
+        // rest of its site has failed. Its own state therefore counts only when it starts to serve, or while
+        // a majority of the site serves too.
         let served = self.members.get(&self.me).is_some_and(|(before, _)| before.serves);
         let site_serves = self.majority(self.active(), |member| member.serves);
         if own.serves && (!served || site_serves || !self.active().votes(self.me)) {
@@ -203,7 +225,8 @@ impl Sites {
         own.hears_active = own.serves || self.of(self.active()).next().is_some();
         own.wants_switch = self.switch_until.is_some();
         let before = self.members.insert(self.me, (own, now));
-        // Others wait for these changes. Position and lag change all the time.
+        // Other members wait for changes of state, so those are sent immediately. Position and lag change all
+        // the time, and wait for the next regular heartbeat.
         let state = |h: Heartbeat| (h.position.is_some(), Heartbeat { position: None, lag: None, ..h });
         let changed = before.is_none_or(|(before, _)| state(before) != state(own));
         let interval = if self.wants_switch() { SWITCH_HEARTBEAT_MS } else { HEARTBEAT_MS };
@@ -212,30 +235,34 @@ impl Sites {
         due.then_some(own)
     }
 
-    /// When [`Sites::update`] is due.
+    /// When [`Sites::update`] has to be called next.
     pub fn poll_timeout(&self) -> Instant {
         self.next_heartbeat
     }
 
-    /// Who is sent heartbeats: observers outside of the sites have to know the generation as well.
+    /// The recipients of heartbeats. They include observers outside both sites, which need to know the
+    /// generation too.
     pub fn others(&self) -> impl Iterator<Item = ServerId> {
         self.active().ensemble().members.keys().copied().map(server_id).filter(|id| *id != self.me)
     }
 
-    /// Does the standby site ask for a planned switch?
+    /// Whether a member of the standby site is requesting a planned switch.
     pub fn wants_switch(&self) -> bool {
         self.of(self.standby()).any(|(_, heartbeat)| heartbeat.wants_switch)
     }
 
-    /// May a leader whose history ends here hand over? A majority of the standby site has to hold it durably, and a
-    /// majority of the active site has to hear of the switch.
+    /// Whether a leader whose history ends at `end` may complete a planned switch. A majority of the standby
+    /// site must have that history on disk, and a majority of the active site must be reachable so that it
+    /// learns of the switch.
     pub fn may_switch(&self, end: Position) -> bool {
         self.majority(self.standby(), |heartbeat| heartbeat.position >= Some(end))
             && self.majority(self.active(), |_| true)
     }
 
-    /// The generation that gives the votes back, if no member of the active site may lead and the standby site has
-    /// more. That happens when the old voters missed a planned switch and elected another leader.
+    /// Returns the generation that makes the other site active again, if no member of the active site may
+    /// lead and the standby site has a more recent history.
+    ///
+    /// This happens when the old voters missed a planned switch and elected another leader.
     pub fn way_back(&self) -> Option<Generation> {
         let ((own, _), (other, _)) =
             self.most_advanced(self.active()).zip(self.most_advanced(self.standby()))?;
@@ -244,20 +271,24 @@ impl Sites {
             .filter(|_| !self.may_lead(own) && other > own && self.floor_by_standby().is_some())
     }
 
-    /// Does a leader serve in this generation?
+    /// Whether a member reports that it is the established leader in this generation.
     pub fn has_leader(&self) -> bool {
         self.of(self.active()).any(|(_, heartbeat)| heartbeat.leads)
     }
 
-    /// The other member of the standby site to learn through: one that learns from the leader, else the one with the
-    /// lowest number. The one that `failed` last is tried again only while it is catching up itself.
+    /// Chooses the member of the standby site through which this member receives transactions. Returns `None`
+    /// if this member should connect to the leader itself.
+    ///
+    /// A member that is connected directly to the leader is preferred, and then the one with the lowest id.
+    /// `failed` is the relay that failed last. It is chosen again only if it is connected to the leader and
+    /// still catching up.
     pub fn relay(&self, failed: Option<ServerId>) -> Option<ServerId> {
         let usable = self.of(self.standby()).filter(|(id, h)| Some(*id) != failed || (h.direct && !h.serves));
         let (relay, _) = usable.min_by_key(|(id, heartbeat)| (!heartbeat.direct, *id))?;
         (relay != self.me).then_some(relay)
     }
 
-    /// As of the last [`Sites::update`].
+    /// The state of the sites as of the last call to [`Sites::update`].
     pub fn status(&self) -> SiteStatus {
         let now = self.members.get(&self.me).map_or(self.entered, |(_, at)| *at);
         let serving = self.of(self.standby()).filter(|(_, heartbeat)| heartbeat.serves).count();
@@ -271,12 +302,13 @@ impl Sites {
         }
     }
 
-    /// The members of a site that answer in this generation.
+    /// The reachable members of `site` that are in the current generation, with their last heartbeats.
     fn of<'a>(&'a self, site: &'a Quorum) -> impl Iterator<Item = (ServerId, &'a Heartbeat)> {
         let all = self.members.iter().map(|(id, (heartbeat, _))| (*id, heartbeat));
         all.filter(|(id, heartbeat)| site.votes(*id) && heartbeat.generation == self.generation)
     }
 
+    /// Whether a majority of `site` is reachable, is in the current generation, and satisfies `counts`.
     fn majority(&self, site: &Quorum, counts: impl Fn(&Heartbeat) -> bool) -> bool {
         site.holds(&self.of(site).filter(|(_, heartbeat)| counts(heartbeat)).map(|(id, _)| id).collect())
     }

@@ -1,13 +1,15 @@
-//! `oxkeeper promote` as a member decides it: what it finds, and whether its site becomes the active one.
+//! The server side of `oxkeeper promote`: reports the state of both sites, and decides whether this member's
+//! site becomes the active one.
 //!
 //! # Invariants
 //!
-//! * A dry run and a refusal change nothing.
-//! * An unplanned promotion changes nothing until a majority of the site has sent a heartbeat *after* the request. Older
-//!   heartbeats may be those of members that have died since. Entering the generation on their word would leave a
-//!   promotion that failed, but takes effect whenever this member is heard again.
-//! * Nothing promotes a site of which no majority answers with data: it could not elect a leader.
-//! * Asking again is harmless.
+//! * A dry run or a refusal changes nothing.
+//! * An unplanned promotion changes nothing until a majority of the site has sent a heartbeat *after* the
+//!   request. Older heartbeats may come from members that have died since. If this member relied on them, the
+//!   promotion could appear to fail and yet take effect later, whenever this member becomes reachable again.
+//! * A site is never promoted unless a majority of its members is reachable and has data, because it could
+//!   not elect a leader.
+//! * Repeating a request is harmless.
 
 use super::{HEARTBEAT_TIMEOUT, Sites};
 use crate::limits::{HEARTBEAT_MS, HEARTBEAT_OVERDUE_MS, SWITCH_LAG_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
@@ -18,38 +20,39 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
 
-/// What an operator asks for.
+/// An operator's request to promote this member's site.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Promotion {
-    /// The active site lives and hands over.
+    /// The active site is still running, and hands over without losing writes.
     pub planned: bool,
-    /// The operator knows that the other site does not serve, or gives up what it alone has.
+    /// The operator knows that the other site is not serving, or accepts the loss of the writes that only
+    /// that site has.
     pub force: bool,
-    /// Only report.
+    /// Report what would happen, but change nothing.
     pub dry_run: bool,
 }
 
-/// What became of a [`Promotion`].
+/// The decision on a [`Promotion`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Verdict {
-    /// This site is the active one, and its leader serves.
+    /// This site is the active one, and its leader is serving.
     Serving,
-    /// This site is about to serve.
+    /// The promotion is in progress.
     UnderWay,
-    /// A dry run found no objection.
+    /// A dry run found no reason to refuse.
     Possible,
-    /// Why not, with the cure.
+    /// The promotion was refused. The text gives the reason and the remedy.
     Refused(String),
 }
 
-/// How far the site of the member that was asked is on its way to the votes.
+/// How far the site of the queried member has got towards becoming active.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum SiteState {
     /// It is the standby site, and no request is pending.
     Standby,
-    /// A request is pending. Within seconds it either takes effect or lapses.
+    /// A request is pending. Within seconds it either takes effect or expires.
     Pending,
-    /// It has the votes. That is durable, whether or not the site serves.
+    /// It is the active site. This state is on disk, whether or not the site is serving yet.
     Active,
 }
 
@@ -58,7 +61,7 @@ pub enum SiteState {
 pub(super) struct TakeOver {
     asked_at: Instant,
     force: bool,
-    /// The end of the copy that was reported to the operator.
+    /// The last zxid of the most advanced copy, as reported to the operator.
     floor: Zxid,
 }
 
@@ -71,20 +74,21 @@ impl TakeOver {
 /// The answer to a [`Promotion`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PromotionReport {
-    /// The members, the most advanced copy and what it may lack: one line each.
+    /// Lines for the operator that describe each member, the most advanced copy, and the writes that it may
+    /// lack.
     pub findings: Vec<String>,
     /// The decision.
     pub verdict: Verdict,
-    /// The state after the decision. A server of an earlier release does not report it.
+    /// The state of the site after the decision. A server of an earlier release does not report it.
     #[serde(default)]
     pub site: Option<SiteState>,
-    /// Whether the refusal ends by itself if the active site stays silent.
+    /// Whether the reason for a refusal goes away by itself if the active site stays silent.
     #[serde(default)]
     pub is_temporary: bool,
 }
 
 impl PromotionReport {
-    /// A refusal before anything was looked at.
+    /// Creates a report that refuses the request without any findings.
     pub fn refused(why: &str) -> PromotionReport {
         PromotionReport {
             findings: Vec::new(),
@@ -95,14 +99,15 @@ impl PromotionReport {
     }
 }
 
-/// Why a member that does not hear the active site cannot take it for lost yet.
+/// Why the active site cannot be considered lost yet, although this member does not hear from it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Doubt {
-    /// Its members have missed heartbeats, but not yet enough to count as gone.
+    /// The members of the active site have missed heartbeats, but not yet enough to count as lost.
     Overdue,
-    /// These members of the standby site still serve under the old leader, or hear a member of its site.
+    /// These members of the standby site still serve under the old leader, or still hear from a member of its
+    /// site.
     StillAttached(Vec<ServerId>),
-    /// This member has not listened for long enough.
+    /// This member has not been running long enough to be sure.
     JustStarted,
 }
 
@@ -119,24 +124,24 @@ impl fmt::Display for Doubt {
                     members.join(", ")
                 )
             }
-            Doubt::JustStarted => f.write_str("this member has not had the time to hear the active site"),
+            Doubt::JustStarted => f.write_str("this member has not been running long enough to know whether the active site is reachable"),
         }
     }
 }
 
 impl Sites {
-    /// Makes this member's site the active one, unless something speaks against it.
+    /// Makes this member's site the active one, unless there is a reason to refuse.
     pub fn promote(&mut self, asked: Promotion, now: Instant) -> PromotionReport {
         let Some(site) = self.quorums.iter().find(|site| site.votes(self.me)) else {
             return PromotionReport::refused(
-                "this observer belongs to neither site: run it on a member of the standby site",
+                "this observer belongs to neither site: run the command on a member of the standby site",
             );
         };
         let mut findings = self.describe_members();
         let best =
             self.most_advanced(site).filter(|_| self.majority(site, |member| member.position.is_some()));
         if let Some((position, holder)) = best.filter(|_| self.stands_by()) {
-            findings.push(format!("the most advanced copy is that of {holder}, up to {}", position.last));
+            findings.push(format!("{holder} has the most advanced copy, up to {}", position.last));
             findings.extend(self.describe_loss(asked, holder, now));
         }
         if let Some(doubt) = self.doubt(asked, now).filter(|_| best.is_some()) {
@@ -145,7 +150,7 @@ impl Sites {
         }
         let verdict = match best {
             _ if !self.stands_by() && self.has_leader() => Ok(Verdict::Serving),
-            None => Err("no majority of this site answers with data: start its members"),
+            None => Err("this site has no majority of members that are reachable and have data: start its members"),
             Some((best, _)) if !self.stands_by() => self.resume(asked, best),
             Some(_) if asked.planned => self.ask_for_switch(asked, now),
             Some((best, _)) => self.take_over(asked, best, now),
@@ -154,8 +159,10 @@ impl Sites {
         PromotionReport { findings, verdict, site: Some(self.site_state()), is_temporary: false }
     }
 
-    /// What an unplanned promotion has to wait for while the active site is silent. Each member of this site notices a
-    /// sudden loss in its own time, first by heartbeats and then by its link to the leader.
+    /// Returns what an unplanned promotion still has to wait for while the active site is silent.
+    ///
+    /// Each member of this site notices a sudden loss at a different time, first through missing heartbeats
+    /// and then through the timeout of its link to the leader.
     fn doubt(&self, asked: Promotion, now: Instant) -> Option<Doubt> {
         if asked.planned || asked.force || !self.stands_by() {
             return None;
@@ -184,7 +191,8 @@ impl Sites {
         }
     }
 
-    /// This site has the votes already, and no leader.
+    /// Handles a request on a site that is already active but has no leader. With `--force`, the operator's
+    /// request confirms the generation.
     fn resume(&mut self, asked: Promotion, best: Position) -> Result<Verdict, &'static str> {
         if self.may_lead(best) {
             return Ok(Verdict::UnderWay);
@@ -192,44 +200,51 @@ impl Sites {
         if !asked.force {
             return Err(match self.floor {
                 None => {
-                    "this site has the votes, but the other one does not answer and may have been promoted: \
-                     restore the connection, or add --force if you know that it was not"
+                    "this site is the active one, but the other site is unreachable and may have been \
+                     promoted since: restore the connection, or add --force if you know that it was not"
                 }
                 Some(_) => {
-                    "no member here has the newest transactions: start the missing ones, or add --force to give them up"
+                    "no reachable member of this site has the newest transactions: start the missing \
+                     members, or add --force to discard those transactions"
                 }
             });
         }
         Ok(unless_dry(asked, || self.confirm(best.last)))
     }
 
+    /// Requests a planned switch. The request reaches the leader in this member's heartbeats.
     fn ask_for_switch(&mut self, asked: Promotion, now: Instant) -> Result<Verdict, &'static str> {
         self.next_generation()?;
         if self.wants_switch() {
             return Ok(Verdict::UnderWay);
         }
         if !self.has_leader() {
-            return Err("no leader of the active site answers: if that site is gone, leave --planned out");
+            return Err("no leader of the active site is reachable: if that site is lost, run the command \
+                 without --planned");
         }
         let near = |member: &Heartbeat| {
             member.serves && member.lag.is_some_and(|lag| u64::from(lag.millis) <= SWITCH_LAG_MS)
         };
         if !self.majority(self.standby(), near) {
-            return Err("this site lags too far behind for a short pause of writes: let it catch up first");
+            return Err("this site lags too far behind to switch with only a short pause in writes: let it \
+                 catch up first");
         }
         Ok(unless_dry(asked, || self.switch_until = Some(now + Duration::from_millis(SWITCH_TIMEOUT_MS))))
     }
 
+    /// Starts an unplanned promotion, which `complete_take_over` finishes.
     fn take_over(&mut self, asked: Promotion, best: Position, now: Instant) -> Result<Verdict, &'static str> {
         self.next_generation()?;
         let objections = [
             (
                 self.of(self.standby()).any(|(_, member)| member.hears_active),
-                "the active site still answers: add --planned to switch without a loss, or --force",
+                "the active site still answers: add --planned to switch without losing writes, or \
+                 --force to take over anyway",
             ),
             (
                 Generation::of(best.epoch) < self.generation,
-                "this site has learned nothing since the last promotion: add --force to give up all writes since then",
+                "this site has not synchronized with a leader since the last promotion: add --force to \
+                 discard all writes since then",
             ),
         ];
         if let Some((_, why)) = objections.into_iter().find(|(applies, _)| *applies && !asked.force) {
@@ -242,7 +257,8 @@ impl Sites {
         }))
     }
 
-    /// Enters the next generation once a majority of this site has answered since the request.
+    /// Completes a pending unplanned promotion once a majority of this site has sent a heartbeat since the
+    /// request.
     pub(super) fn complete_take_over(&mut self, now: Instant) {
         let Some((asked, next)) = self.take_over.zip(self.generation.next()) else { return };
         let is_fresh = |id: &ServerId| {
@@ -256,12 +272,15 @@ impl Sites {
         if self.standby().holds(&answered) && (asked.force || !active_answers) {
             let best = self.most_advanced(self.standby()).map_or(Zxid::ZERO, |(position, _)| position.last);
             self.enter(next, now);
+            // The first leader must have at least the copy that was reported to the operator, even if the
+            // member with that copy has failed since.
             self.confirm(best.max(asked.floor));
         }
     }
 
     fn next_generation(&self) -> Result<Generation, &'static str> {
-        self.generation.next().ok_or("the epochs are used up: copy the tree into a new ensemble")
+        self.generation.next().ok_or("all epochs are exhausted, so no further promotion is possible: copy the tree into a new \
+             ensemble")
     }
 
     fn describe_members(&self) -> Vec<String> {
@@ -269,11 +288,11 @@ impl Sites {
             let heartbeat = self.of(site).find(|(member, _)| *member == id).map(|(_, heartbeat)| *heartbeat);
             let state = match heartbeat {
                 None => "does not answer".to_owned(),
-                Some(Heartbeat { position: None, .. }) => "has no data that it may trust".to_owned(),
+                Some(Heartbeat { position: None, .. }) => "has no data that it can trust".to_owned(),
                 Some(Heartbeat { position: Some(position), leads: true, .. }) => {
-                    format!("leads, up to {}", position.last)
+                    format!("leader, has transactions up to {}", position.last)
                 }
-                Some(Heartbeat { position: Some(position), .. }) => format!("up to {}", position.last),
+                Some(Heartbeat { position: Some(position), .. }) => format!("has transactions up to {}", position.last),
             };
             format!("{id} ({name} site): {state}")
         };
@@ -286,29 +305,33 @@ impl Sites {
 
     fn describe_loss(&self, asked: Promotion, holder: ServerId, now: Instant) -> Vec<String> {
         if asked.planned {
-            return vec!["no write is lost: the leader holds writes back until this site has all".to_owned()];
+            return vec!["no writes will be lost: the leader pauses writes until this site has all of them".to_owned()];
         }
         let lag = self.members.get(&holder).and_then(|(heartbeat, _)| heartbeat.lag);
         let mut lines = vec![match lag {
             Some(lag) => {
-                // The leader went on for up to one interval after its last heartbeat.
+                // The leader may have continued for up to one interval after its last heartbeat.
                 let missing = Duration::from_millis(u64::from(lag.millis) + HEARTBEAT_MS).as_secs_f64();
                 format!(
-                    "writes of {missing:.2} s may be missing, and those that were on the way between the sites"
+                    "the last {missing:.2} s of writes may be missing, plus any that were in transit \
+                     between the sites"
                 )
             }
             None => {
-                "how much is missing is not known: that member has not caught up since its start".to_owned()
+                "the amount of missing data is unknown, because that member has not caught up since it \
+                 started".to_owned()
             }
         }];
         if let Some(contact) = self.lag.last_contact().filter(|_| !self.has_leader()) {
             let silent = now.since(contact).as_secs_f64();
-            lines.push(format!("the leader was last heard {silent:.1} s ago: if it is only cut off, its writes since then are missing too"));
+            lines.push(format!("the last heartbeat of the leader arrived {silent:.1} s ago: if the leader is only cut \
+                 off, its writes since then are missing too"));
         }
         lines
     }
 }
 
+/// Runs `act`, unless the request is a dry run.
 fn unless_dry(asked: Promotion, act: impl FnOnce()) -> Verdict {
     if asked.dry_run {
         return Verdict::Possible;

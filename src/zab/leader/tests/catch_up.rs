@@ -1,11 +1,12 @@
-//! Transcripts of learners that join while others write.
+//! Tests of learners that synchronize while the ensemble is committing writes.
 
 use super::*;
 
-/// Bytes of an [`entry`].
+/// The encoded size of an [`entry`], in bytes.
 const ENTRY: usize = 36;
 
-/// A leader and follower 2 that write; a learner may have two transactions in its queue, and two are little.
+/// Creates an established leader with follower 2. A learner may have two transactions queued, and goes live
+/// with a backlog of at most two.
 fn writing() -> Rig {
     let mut rig = Rig::serving(&[1, 2, 3]);
     assert_eq!(entry(z(5, 1)).bytes.len(), ENTRY);
@@ -14,7 +15,7 @@ fn writing() -> Rig {
 }
 
 impl Rig {
-    /// Commits the transactions with these counters; what goes to learner B.
+    /// Commits the transactions with these counters, and returns what is sent to the learner on link `B`.
     fn write(&mut self, counters: std::ops::RangeInclusive<u32>) -> Vec<String> {
         let mut out = Vec::new();
         for counter in counters {
@@ -38,7 +39,7 @@ fn what_is_written_during_a_snapshot_comes_from_the_log_and_newleader_behind_it(
     assert_eq!(rig.write(1..=90), [""; 0], "nothing waits for it in memory");
     assert_eq!(rig.sent(), ["4< log (0x300000002, 0x50000005a]"]);
     assert_eq!(rig.write(91..=93), [""; 0]);
-    assert_eq!(rig.sent(), ["4< log (0x50000005a, 0x50000005d]"], "not little yet");
+    assert_eq!(rig.sent(), ["4< log (0x50000005a, 0x50000005d]"], "the backlog is still too large");
     assert_eq!(rig.write(94..=94), [""; 0]);
     rig.propose(z(5, 95));
     let rest = [
@@ -51,7 +52,7 @@ fn what_is_written_during_a_snapshot_comes_from_the_log_and_newleader_behind_it(
     assert_eq!(rig.propose(z(5, 96)), ["2< Proposal 0x500000060", "4< Proposal 0x500000060"]);
     assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff", "2< Ping 0x2", "4< Ping 0x2"]);
     rig.say(LeaderInput::Logged(durable(z(5, 96))));
-    assert_eq!(rig.ack(B, z(5, 96)).last().unwrap(), "commit 0x500000060", "it counts");
+    assert_eq!(rig.ack(B, z(5, 96)).last().unwrap(), "commit 0x500000060", "the ACKs of the new follower count");
 }
 
 #[test]
@@ -107,7 +108,7 @@ fn observers_that_lag_are_informed_later() {
     assert_eq!(rig.write(5..=5), ["4< Inform 0x500000005"]);
 }
 
-/// A commit of the log does not say who leads.
+/// A commit that is read from the log does not name the designated leader.
 #[test]
 fn a_new_configuration_ends_the_connection_of_who_is_behind() {
     let (old, new) = (quorum(&[1, 2, 3], &[], 0x100), quorum(&[1, 2, 3], &[9], 0x500000005));

@@ -1,14 +1,16 @@
-//! Bulk writes that follower 2 at A acknowledges at once, and follower 3 at B late.
+//! Tests of flow control. Follower 2 on link `A` acknowledges bulk writes immediately, and follower 3 on link
+//! `B` lags.
 
 use super::*;
 use crate::limits::{FLOW_CONTROL_BYTES, FLOW_CONTROL_MS};
 
 const SMALL: usize = 100;
-/// Two of them may be missing at a follower.
+/// The size of a large transaction. A follower may lack two of them without causing a delay.
 const LARGE: usize = FLOW_CONTROL_BYTES / 2;
 
 impl Rig {
-    /// Three large transactions are committed, and the member at B has acknowledged none.
+    /// Creates a leader that has committed three large transactions, none of which the learner on link `B`
+    /// has acknowledged.
     fn with_lagging(kind: PacketKind, id: i64) -> Rig {
         let mut rig = Rig::serving(&[1, 2, 3]);
         rig.join(B, kind, id, z(3, 2));
@@ -18,7 +20,8 @@ impl Rig {
         rig
     }
 
-    /// Is a transaction of this length committed as soon as a majority has it?
+    /// Proposes a transaction of `length` bytes, and returns whether it is committed as soon as a majority
+    /// has it.
     fn commits(&mut self, counter: u32, length: usize) -> bool {
         let zxid = z(5, counter);
         let mut bytes = entry(zxid).bytes.to_vec();

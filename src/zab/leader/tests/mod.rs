@@ -1,4 +1,5 @@
-//! Transcripts of a leader: what goes in, what comes out, line by line.
+//! Unit tests for the leader. Each test feeds it inputs and compares its outputs, which are rendered as lines
+//! of text.
 
 mod catch_up;
 mod flow_control;
@@ -44,7 +45,7 @@ fn entry(zxid: Zxid) -> Proposal {
     Proposal { zxid, bytes: record.to_bytes().into() }
 }
 
-/// A proposal of a configuration.
+/// Returns a proposal that reconfigures the ensemble to `quorum`.
 fn reconfiguration(zxid: Zxid, quorum: &Quorum) -> Proposal {
     let header = TxnHeader { client_id: 1, cxid: 1, zxid, time: 0, kind: kind::RECONFIG };
     let data = Some(Bytes::copy_from_slice(quorum.text().as_bytes()));
@@ -58,7 +59,7 @@ struct Rig {
 }
 
 impl Rig {
-    /// Server 1 of `voters` with the log (3,1), (3,2) and accepted epoch 4.
+    /// Creates a leader with id 1, the transactions (3,1) and (3,2) in its log, and accepted epoch 4.
     fn new(voters: &[u64]) -> Rig {
         Rig::with(Quorums::from(quorum(voters, &[9], 0)), |_| {})
     }
@@ -129,7 +130,8 @@ impl Rig {
         self.out()
     }
 
-    /// Follower 2 at A joined, the leader of epoch 5 is established.
+    /// Creates an established leader of epoch 5, with just enough followers for a quorum: server 2 on link
+    /// `A` and, if needed, server 3 on link `B`.
     fn serving(voters: &[u64]) -> Rig {
         let mut rig = Rig::new(voters);
         rig.establish(&[(A, 2), (B, 3)][..(voters.len() / 2)]);
@@ -152,13 +154,14 @@ impl Rig {
         self.out();
     }
 
-    /// Another learner joins an established leader, up to its acknowledgement of NEWLEADER.
+    /// Connects another learner to an established leader. The learner has not acknowledged NEWLEADER when
+    /// this returns.
     fn join(&mut self, link: LinkId, kind: PacketKind, id: i64, last: Zxid) -> Vec<String> {
         self.introduce_as(link, kind, id, 5, 0);
         self.ack_epoch(link, -1, last)
     }
 
-    /// So much time, and the leader does what is due in it.
+    /// Advances time by `ms` in steps of half a tick, and returns the outputs of all timers.
     fn wait(&mut self, ms: u64) -> Vec<String> {
         (0..ms / 500).flat_map(|_| self.pass(500)).collect()
     }
@@ -204,7 +207,7 @@ fn show(output: LeaderOutput) -> String {
 fn an_epoch_is_opened_and_established() {
     let mut rig = Rig::new(&[1, 2, 3]);
     assert_eq!(rig.out(), [""; 0]);
-    assert_eq!(rig.introduce(A, 2, 6), ["accepted 7"], "one more than anybody accepted");
+    assert_eq!(rig.introduce(A, 2, 6), ["accepted 7"], "one more than the highest accepted epoch");
     assert_eq!(rig.say(LeaderInput::Accepted(durable(7))), ["2< LeaderInfo 0x700000000"]);
     assert_eq!(
         rig.ack_epoch(A, 3, z(3, 1)),
@@ -221,7 +224,7 @@ fn an_epoch_is_opened_and_established() {
         rig.say(LeaderInput::Current(durable(7))),
         ["established 7", "2< UpToDate 0xffffffffffffffff", "2< Ping 0x1"]
     );
-    assert_eq!(rig.ack(A, z(7, 0)), [""; 0], "the second one");
+    assert_eq!(rig.ack(A, z(7, 0)), [""; 0], "the second ACK of NEWLEADER is ignored");
 }
 
 #[test]
@@ -278,7 +281,7 @@ fn a_proposal_goes_to_every_learner_whose_stream_has_begun() {
     assert_eq!(
         rig.join(B, PacketKind::FollowerInfo, 3, z(3, 2)),
         ["4< Diff 0x300000002", "4< Proposal 0x500000001", "4< NewLeader 0x500000000"],
-        "what is under way belongs to the stream"
+        "outstanding proposals are part of the sync stream"
     );
     assert_eq!(
         rig.propose(z(5, 2)),
@@ -302,7 +305,7 @@ fn commits_need_a_quorum_and_go_in_order() {
     assert_eq!(rig.ack(B, z(5, 1)), [""; 0], "two of five");
     let first = ["2< Commit 0x500000001", "4< Commit 0x500000001", "commit 0x500000001"];
     assert_eq!(rig.say(LeaderInput::Logged(durable(z(5, 2)))), first);
-    assert_eq!(rig.ack(B, z(5, 3)).last().unwrap(), "commit 0x500000002", "as far as three have it");
+    assert_eq!(rig.ack(B, z(5, 3)).last().unwrap(), "commit 0x500000002", "commits stop at the last zxid that three members have");
     let beyond = "4 closed: it acknowledges 0x500000004, which was never proposed";
     assert_eq!(rig.ack(B, z(5, 4)), [beyond]);
 }
@@ -342,7 +345,7 @@ fn streams_from_disk_and_snapshots() {
     assert_eq!(
         rig.join(C, PacketKind::ObserverInfo, 9, Zxid(-1)),
         ["6 closed: 1 learners are being brought up already"],
-        "voters count, observers wait"
+        "followers count towards the limit, but only observers are rejected"
     );
 }
 
@@ -360,7 +363,7 @@ fn a_voter_that_looks_again_ends_the_wait_for_a_quorum_only_after_its_time() {
         rig.out()
     };
     let mut rig = disloyal(Some(500));
-    assert_eq!(looks(&mut rig, 2, 500), [""; 0], "not longer than that");
+    assert_eq!(looks(&mut rig, 2, 500), [""; 0], "the limit has not been exceeded yet");
     assert_eq!(looks(&mut rig, 3, 100), [""; 0], "it did not vote for this member");
     let why = "down: server.2 voted for this member and looks again (maxTimeToWaitForEpoch)";
     assert_eq!(looks(&mut rig, 2, 100), [why]);

@@ -1,4 +1,4 @@
-//! Rounds of pings, and a quorum that falls silent.
+//! Tests of ping rounds, and of a quorum that goes silent.
 
 use super::*;
 use crate::peer::{Ping, Pong, Round};
@@ -22,7 +22,7 @@ impl Rig {
         std::iter::from_fn(|| self.leader.poll_output()).filter_map(ping).collect()
     }
 
-    /// What the next regular round vouches for on the link `A`.
+    /// Starts the next regular round, and returns the round that its ping on link `A` vouches for.
     fn next_vouched(&mut self) -> Option<Round> {
         self.now = self.now + TICK / 2;
         self.leader.timeout(self.now);

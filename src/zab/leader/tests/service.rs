@@ -1,4 +1,4 @@
-//! Transcripts of an established leader: requests, time, hand-over, reconfiguration.
+//! Tests of an established leader: requests, timeouts, hand-over and reconfiguration.
 
 use super::*;
 use crate::peer::payload::encode_designated;
@@ -51,10 +51,11 @@ fn learners_ask_and_answer() {
     let request = Packet::with(PacketKind::Request, Zxid(-1), request.encode());
     assert_eq!(rig.packet(A, request), ["2 asks 5"]);
     let cut = Packet::with(PacketKind::Request, Zxid(-1), Bytes::from_static(b"short"));
-    assert!(rig.packet(A, cut)[0].starts_with("2 closed: "), "bad bytes cost the connection");
+    assert!(rig.packet(A, cut)[0].starts_with("2 closed: "), "a malformed packet closes the connection");
 }
 
-/// Followers of ZooKeeper 3.5.10 to 3.9.0 log what is under way before they acknowledge NEWLEADER (ZOOKEEPER-4685).
+/// Followers that run ZooKeeper 3.5.10 to 3.9.0 log outstanding proposals before they acknowledge NEWLEADER
+/// (ZOOKEEPER-4685).
 #[test]
 fn a_proposal_may_be_acknowledged_before_newleader_and_counts_after_it() {
     let mut rig = Rig::serving(&[1, 2, 3]);
@@ -80,7 +81,7 @@ fn a_proposal_may_be_acknowledged_before_newleader_and_counts_after_it() {
 fn a_pause_of_the_leader_is_no_silence_of_its_learners() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     rig.propose(z(5, 1));
-    assert_eq!(rig.pass(60_000), ["2< Ping 0x2"], "it could not ask them");
+    assert_eq!(rig.pass(60_000), ["2< Ping 0x2"], "the leader sent no pings during its pause");
     assert_eq!(rig.wait(4_000).len(), 8, "pings alone");
     let late = rig.wait(1_500);
     assert!(late.iter().any(|line| line.starts_with("2 closed: ")), "they are silent now: {late:?}");
@@ -92,7 +93,7 @@ fn the_counter_never_carries_into_the_epoch() {
     rig.leader.proposed = z(5, u32::MAX - 1);
     let down = ["down: the zxid's counter is used up: a new epoch has to begin"];
     assert_eq!(rig.propose(z(5, u32::MAX)), down);
-    assert!(!rig.leader.propose(&entry(z(5, 1)), rig.now), "it is over");
+    assert!(!rig.leader.propose(&entry(z(5, 1)), rig.now), "the leader has stepped down");
 }
 
 #[test]
@@ -131,10 +132,10 @@ fn stages_end_unless_a_stream_moves() {
     let view = LogView { floor: None, next: None, affordable: false };
     rig.say(LeaderInput::Found { link: A, view });
     for _ in 0..5 {
-        assert_eq!(rig.wait(6_000), [""; 0], "the snapshot moves");
+        assert_eq!(rig.wait(6_000), [""; 0], "the snapshot is making progress");
         rig.say(LeaderInput::Progress { link: A });
     }
-    assert_eq!(rig.wait(39_500), [""; 0], "what took 30 s to send may take as long to put in place");
+    assert_eq!(rig.wait(39_500), [""; 0], "a snapshot that took 30 s to send may take as long to install");
     assert!(rig.wait(500).contains(&"down: no quorum was brought up within initLimit".to_owned()));
 }
 
@@ -152,7 +153,7 @@ fn the_leadership_goes_to_the_one_that_has_one_transaction_more() {
     let committed = ["2< Commit 0x500000001", "4< Commit 0x500000001", "commit 0x500000001"];
     let mut expected = committed.to_vec();
     expected.push("2< Proposal 0x500000002");
-    assert_eq!(rig.ack(A, z(5, 1)), expected, "one more, to the chosen one alone");
+    assert_eq!(rig.ack(A, z(5, 1)), expected, "only the chosen follower gets the extra transaction");
     assert!(!rig.leader.propose(&entry(z(5, 2)), rig.now), "its zxid is used up");
     assert_eq!(
         rig.ack(A, z(5, 2)),
@@ -232,8 +233,8 @@ fn a_first_configuration_is_numbered_by_the_epoch() {
     assert_eq!(established, ["established 5", "config 500000000 active"]);
 }
 
-/// A log of ZooKeeper's may have a gap where its server was sent a snapshot: whoever reads it finds out, and
-/// the link ends.
+/// A log written by ZooKeeper may have a gap where that server received a snapshot. The gap is discovered
+/// only while the log is being sent, and the link is then closed.
 #[test]
 fn who_was_lost_while_the_log_was_read_for_it_gets_a_snapshot() {
     let mut rig = Rig::serving(&[1, 2, 3]);

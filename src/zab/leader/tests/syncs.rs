@@ -1,9 +1,9 @@
-//! Syncs that a quorum has to confirm.
+//! Tests of `sync` requests that a quorum has to confirm.
 
 use super::*;
 
 impl Rig {
-    /// A serving leader whose followers have answered every ping so far.
+    /// Creates an established leader whose followers have answered every ping so far.
     fn confirmed(voters: &[u64]) -> Rig {
         let mut rig = Rig::serving(voters);
         for link in [A, B] {
@@ -17,7 +17,7 @@ impl Rig {
         self.out()
     }
 
-    /// The answer of a ZooKeeper learner, which echoes the ping's zxid.
+    /// Answers a ping like a ZooKeeper learner, which echoes the ping's zxid.
     fn echo(&mut self, link: LinkId, round: i64) -> Vec<String> {
         self.packet(link, Packet::with(PacketKind::Ping, Zxid(round), Bytes::new()))
     }
