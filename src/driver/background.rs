@@ -1,4 +1,5 @@
-//! What takes as long as clients made it, and is no work for the log's thread.
+//! Work whose duration depends on the size of the log or the tree. It runs on another thread so that it does
+//! not delay log writes.
 
 use super::receive::Staged;
 use super::search::LogSearch;
@@ -6,16 +7,17 @@ use crate::disk::Disk;
 use crate::replica::DiskDone;
 use crate::storage::StorageError;
 
-/// Work for another thread.
+/// A task that the disk thread hands to a background thread.
 pub enum BackgroundWork<D: Disk> {
-    /// Look a learner's place up in the log.
+    /// Look up a learner's last zxid in the log.
     Search(LogSearch<D>),
-    /// Free a snapshot that was given up.
+    /// Free a received snapshot that is no longer needed.
     Free(Box<Staged<D>>),
 }
 
 impl<D: Disk> BackgroundWork<D> {
-    /// Does it. The answer for the member, if there is one, and why nothing could be found.
+    /// Runs the task. Returns the completion to pass to the member, if there is one, and the error if a
+    /// search failed.
     pub fn run(self) -> (Option<DiskDone>, Option<StorageError>) {
         match self {
             BackgroundWork::Search(search) => {

@@ -1,31 +1,38 @@
-//! Which history the files of a member belong to: a leader may replace it under a snapshot that
-//! is being written of the old one.
+//! Prevents a snapshot of an old history from being stored after a leader has replaced that history.
+//!
+//! Snapshots are written on their own thread and can take a long time. Meanwhile, a leader may make the
+//! member truncate its log or install another snapshot. Each such replacement increments a version number,
+//! and a snapshot is completed only if the version has not changed since it was started.
 //!
 //! # Invariants
 //!
-//! * A snapshot that was begun before a truncation or an installation never gets its name after it.
-//! * Between that and the moment when the node has taken the new database over none is begun.
+//! * A snapshot that was started before a truncation or an installation is never renamed to its final name
+//!   afterwards.
+//! * No snapshot is started between a replacement of the files and the moment when the node switches to the
+//!   new tree.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
 struct State {
+    /// Incremented whenever the history in the files is replaced.
     number: u64,
-    /// The files have been replaced, the node's tree has not.
+    /// Whether the files have been replaced while the node still has the old tree.
     ahead: bool,
 }
 
-/// Shared by the worker that replaces history and by those who write snapshots.
+/// A lock and a version number for the history on disk. It is shared between the disk thread, which replaces
+/// the history, and the code that writes snapshots.
 #[derive(Clone, Debug, Default)]
 pub struct Branch(Arc<Mutex<State>>);
 
-/// Keeps everybody else from naming a snapshot, or replacing history, while it lives.
+/// While this guard exists, no other thread can complete a snapshot or replace the history.
 #[derive(Debug)]
 pub struct Held<'a>(MutexGuard<'a, State>);
 
 impl Held<'_> {
-    /// From here on the files belong to another history than the node's tree.
+    /// Records that the files now contain a different history than the node's tree.
     pub(super) fn replace(&mut self) {
         self.0.number += 1;
         self.0.ahead = true;
@@ -33,23 +40,23 @@ impl Held<'_> {
 }
 
 impl Branch {
-    /// The node has taken over what the files hold.
+    /// Records that the node has switched to the tree that matches the files.
     pub fn adopt(&self) {
         self.0.lock().ahead = false;
     }
 
-    /// The number of the history that the tree shows; `None` while the files are ahead of it.
+    /// Returns the version of the history, or `None` while the node's tree does not match the files.
     pub(super) fn number(&self) -> Option<u64> {
         let state = self.0.lock();
         (!state.ahead).then_some(state.number)
     }
 
-    /// Waits for whoever holds it.
+    /// Acquires the lock, blocking until it is available.
     pub(super) fn hold(&self) -> Held<'_> {
         Held(self.0.lock())
     }
 
-    /// As [`Branch::hold`], if the history is still that of `number`.
+    /// Like [`HistoryLock::lock`], but returns `None` if the history no longer has the version `number`.
     pub(super) fn hold_if(&self, number: u64) -> Option<Held<'_>> {
         let state = self.0.lock();
         (state.number == number).then_some(Held(state))

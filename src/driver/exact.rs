@@ -1,13 +1,14 @@
-//! From where on a snapshot that a leader sent is exact.
+//! Records the zxid from which the digests of a snapshot received from a leader can be verified.
 //!
-//! ZooKeeper sends its tree while it applies transactions: some of those behind the snapshot's zxid are in it already.
-//! With the last transaction before NEWLEADER it is of one moment again. That transaction and its digest are kept in a
-//! file of ours beside the log, and take the place of the snapshot's own trailer at the next start. Who does not know
-//! the file warns of digests that differ, and is right again from that transaction on.
+//! A ZooKeeper leader sends a fuzzy snapshot: it keeps applying transactions while it serializes the tree, so
+//! the snapshot may already contain some transactions after its zxid. When those transactions are replayed,
+//! the tree does not match their digests. It is exact again once the last transaction before NEWLEADER has
+//! been applied.
 //!
-//! # Invariants
-//!
-//! * What is kept counts for the snapshot that it names alone.
+//! The zxid and digest of that transaction are stored in the file `oxkeeper/exact-from` next to the log. At
+//! the next start they are used instead of the digest in the snapshot's trailer. The file applies only to the
+//! snapshot whose zxid it contains. Without the file, recovery warns about digest mismatches before that
+//! transaction, but still produces the correct tree.
 
 use crate::disk::Disk;
 use crate::storage::{Dirs, Storage, ZxidDigest};
@@ -15,12 +16,11 @@ use crate::txn;
 use crate::types::Zxid;
 use crate::zab::Proposal;
 
-/// The file's name.
 const NAME: &str = "exact-from";
-/// Bytes of the file: one line.
+/// The maximum size of the file in bytes. It contains a single line.
 const BYTES: usize = 256;
 
-/// A snapshot, and the digest of the first moment from which on its tree is exact.
+/// The zxid of a snapshot, and the zxid and digest of the transaction from which its tree is exact.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct ExactFrom {
     pub snapshot: Zxid,
@@ -28,21 +28,22 @@ pub(super) struct ExactFrom {
 }
 
 impl ExactFrom {
-    /// The tree of `snapshot` is exact from `last` on; nothing without a digest in it.
+    /// Creates the record for a `snapshot` whose tree is exact from the transaction `last` onwards. Returns
+    /// `None` if that transaction has no digest.
     pub fn new(snapshot: Zxid, last: &Proposal) -> Option<ExactFrom> {
         let digest = txn::decode(&last.bytes).ok()?.digest?;
         let digest = ZxidDigest { zxid: last.zxid, version: digest.version, digest: digest.digest };
         Some(ExactFrom { snapshot, digest })
     }
 
-    /// Keeps it. Without it the next start warns, and that is all.
+    /// Writes the file. Errors are ignored, because a missing file only causes warnings at the next start.
     pub fn keep<D: Disk>(&self, storage: &Storage<D>) {
         let ZxidDigest { zxid, version, digest } = self.digest;
         let text = format!("{:x} {:x} {version} {digest}\n", self.snapshot.0, zxid.0);
         let _ = storage.keep(NAME, &text);
     }
 
-    /// What was kept last.
+    /// Reads the file. Returns `None` if it is missing or invalid.
     pub fn load<D: Disk>(disk: &D, dirs: &Dirs) -> Option<ExactFrom> {
         let bytes = disk.read_small(&dirs.own().join(NAME), BYTES).ok()?;
         let text = String::from_utf8(bytes).ok()?;

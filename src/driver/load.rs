@@ -1,8 +1,7 @@
-//! From directories to a running node's state.
+//! Loads a server's state from its data directories at startup.
 //!
-//! # Invariants
-//!
-//! * The state is what the storage says is durable, nothing else.
+//! The storage layer reads the newest usable snapshot and replays the log, and this module builds the tree
+//! and the sessions from those records. The result contains only what the storage layer reports as durable.
 
 use super::exact::ExactFrom;
 use crate::disk::{Disk, Durable};
@@ -22,44 +21,46 @@ use crate::types::Zxid;
 use crate::zab::{Promises, Proposal};
 use std::collections::VecDeque;
 
-/// What a start found.
+/// The database that was recovered at startup.
 pub struct Start<D: Disk> {
-    /// Tree and sessions.
+    /// The tree and the sessions.
     pub recovered: Recovered,
-    /// Goes on behind them.
+    /// The storage, ready to append after the last recovered transaction.
     pub storage: Storage<D>,
-    /// The last zxid; zero if the database is empty or [missing](Storage::database).
+    /// The last zxid, or zero if the database is empty or [missing](Storage::database).
     pub last: Zxid,
-    /// The proof of it.
+    /// The same zxid, with the proof that it is durable.
     pub durable: Durable<Zxid>,
-    /// More may have been promised: a member learns from a leader before it votes.
+    /// Whether acknowledged transactions may have been lost from the end of the log. If so, a member waits
+    /// for a leader before it votes.
     pub doubtful: bool,
-    /// The snapshot it started from.
+    /// The snapshot that was loaded.
     pub snapshot: Option<SnapshotInfo>,
-    /// Transactions replayed behind it.
+    /// The number of transactions that were replayed after the snapshot.
     pub replayed: u64,
-    /// What an operator may want to know.
+    /// Findings of the recovery that should be logged for the operator.
     pub notices: Vec<Notice>,
-    /// Where recorded digests differ from the rebuilt state.
+    /// The places where a recorded digest does not match the rebuilt tree.
     pub differences: Vec<DigestDifference>,
 }
 
-/// What the start of a member found.
+/// The state of an ensemble member that was recovered at startup.
 pub struct MemberFiles<D: Disk> {
     /// The database and its storage.
     pub start: Start<D>,
-    /// Goes on behind the promises.
+    /// The epoch files, ready to be updated.
     pub epochs: Epochs<D>,
-    /// What this member holds durably.
+    /// The durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
     pub promises: Promises,
-    /// The last transactions of the log behind the snapshot, oldest first.
+    /// The last transactions that were replayed after the snapshot, oldest first.
     pub window: Vec<Proposal>,
-    /// Why the files cannot be used: the member begins without a history, and they are left as they are for now.
+    /// The reason why the files are unusable, if they are. The member then starts without a history, and the
+    /// files stay untouched until it has found a leader.
     pub damage: Option<StorageError>,
 }
 
 impl<D: Disk> MemberFiles<D> {
-    /// The condition of the files, which decides whether the member may vote.
+    /// Returns the condition of the files, which determines whether the member may vote.
     pub fn integrity(&self) -> Integrity {
         match (self.start.storage.database(), &self.damage) {
             (Database::Missing, Some(_)) => Integrity::Damaged,
@@ -70,28 +71,28 @@ impl<D: Disk> MemberFiles<D> {
     }
 }
 
-/// How far a start is.
+/// The progress of loading the database.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Progress {
-    /// So many znodes of the snapshot are read.
+    /// The number of znodes read from the snapshot so far.
     Znodes(u64),
-    /// The snapshot is loaded; what comes behind is the log.
+    /// The snapshot is loaded, and replaying the log starts.
     Loaded,
-    /// So many transactions behind it are replayed.
+    /// The number of transactions replayed so far.
     Transactions(u64),
 }
 
-/// Rebuilds the state, and keeps the last few transactions as they came.
+/// Rebuilds the tree and the sessions from a snapshot and the log, and retains the last few transactions.
 pub(super) struct Load<'a> {
     rebuild: Rebuild,
     window: VecDeque<Record>,
-    /// So many at most.
+    /// The maximum number of transactions in `window`.
     keep: usize,
-    /// From where on a snapshot is exact that a leader sent.
+    /// The zxid from which a snapshot received from a leader is exact, if that was recorded.
     pub(super) exact: Option<ExactFrom>,
-    /// Znodes, then transactions.
+    /// The number of znodes read while the snapshot is loading, and then the number of transactions replayed.
     count: u64,
-    /// Told now and then.
+    /// Called periodically with the progress.
     told: Option<&'a mut dyn FnMut(Progress)>,
 }
 
@@ -100,6 +101,7 @@ impl<'a> Load<'a> {
         Load { rebuild: Rebuild::new(tree), window: VecDeque::new(), keep, exact: None, count: 0, told: None }
     }
 
+    /// Counts one znode or transaction, and reports the progress at regular intervals.
     fn counts(&mut self, progress: fn(u64) -> Progress) {
         self.count += 1;
         if self.count.is_multiple_of(PROGRESS_EVERY)
@@ -129,12 +131,15 @@ impl SnapshotVisitor for Load<'_> {
 
 impl Loader for Load<'_> {
     fn begin(&mut self, _: &SnapshotFile) {
+        // Recovery may try several snapshots, so anything left from an earlier attempt is discarded.
         self.rebuild.begin_snapshot();
         self.window.clear();
         self.count = 0;
     }
 
     fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), String> {
+        // A fuzzy snapshot from a ZooKeeper leader is exact only from a later transaction onwards. If that
+        // transaction was recorded for this snapshot, its digest replaces the one in the trailer.
         let exact = self.exact.filter(|exact| exact.snapshot == info.zxid).map(|exact| exact.digest);
         let trailer = exact.or(info.digest).map(|d| (d.zxid, d.version, d.digest));
         self.rebuild.end_snapshot(info.zxid, trailer)?;
@@ -147,7 +152,8 @@ impl Loader for Load<'_> {
 
     fn fresh(&mut self) -> Fresh {
         let (head, nodes, digest) = self.rebuild.fresh();
-        // Before the first transaction the trailer says nothing, as in Java.
+        // Before the first transaction, the digest trailer contains a zero zxid and a zero digest, as in
+        // ZooKeeper.
         let digest = digest.map(|_| ZxidDigest { zxid: Zxid::ZERO, version: DIGEST_VERSION, digest: 0 });
         Fresh { head, nodes, digest }
     }
@@ -165,12 +171,12 @@ impl Loader for Load<'_> {
     }
 }
 
-/// Recovers the state from `dirs`.
+/// Recovers the database from `dirs`.
 pub fn start<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, tree: TreeConfig) -> Result<Start<D>> {
     start_told(disk, dirs, rules, tree, &mut |_| ())
 }
 
-/// The same; `told` hears how far it is.
+/// Like [`start`], and calls `told` periodically with the progress.
 pub fn start_told<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -182,8 +188,8 @@ pub fn start_told<D: Disk>(
     begin(disk, dirs, rules, load).map(|begun| begun.start)
 }
 
-/// Recovers the state of a member from `dirs`, with what it has promised and its last transactions,
-/// `window` at most.
+/// Recovers the state of an ensemble member from `dirs`: the database, the epochs, and up to `window` of the
+/// last transactions.
 pub fn start_member<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -194,7 +200,7 @@ pub fn start_member<D: Disk>(
     start_member_told(disk, dirs, rules, tree, window, &mut |_| ())
 }
 
-/// The same; `told` hears how far it is.
+/// Like [`start_member`], and calls `told` periodically with the progress.
 pub fn start_member_told<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -204,6 +210,8 @@ pub fn start_member_told<D: Disk>(
     told: &mut dyn FnMut(Progress),
 ) -> Result<MemberFiles<D>> {
     match open_member(disk, dirs, rules, tree, window, told) {
+        // With `selfRepair`, damaged files do not prevent the start, because the member can get the data from
+        // a leader.
         Err(damage) if rules.self_repair && damage.is_damage() => {
             start_beside_damage(disk, dirs, rules, tree, damage)
         }
@@ -211,7 +219,8 @@ pub fn start_member_told<D: Disk>(
     }
 }
 
-/// A member without a history: it neither votes nor counts before a leader has sent it one.
+/// Starts a member with an empty database, leaving its damaged files in place. The member neither votes nor
+/// counts towards a quorum until a leader has sent it a history.
 fn start_beside_damage<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -221,6 +230,8 @@ fn start_beside_damage<D: Disk>(
 ) -> Result<MemberFiles<D>> {
     let (storage, evidence) = Storage::beside_damage(disk, dirs, rules, damage.clone())?;
     let mut load = Load::new(tree, 0);
+    // This builds an empty tree in memory. Its snapshot is not written, because nothing may be written until
+    // the damaged files have been moved aside.
     let _unwritten = load.fresh();
     let (recovered, window) = load.finish();
     let epochs = Epochs::unknown(disk, dirs, &evidence);

@@ -1,18 +1,25 @@
-//! The disk of a member: carries out its operations, one queue of them, and answers each.
+//! Executes the disk operations of an ensemble member from a single queue, and reports their completion.
+//!
+//! ZAB depends on the order of these writes. For example, a learner queues the leader's history and then
+//! `currentEpoch`, and relies on the epoch never becoming durable before the history does.
+//!
+//! Work whose duration depends on the size of the log or the tree is moved to another thread where possible.
+//! See [`BackgroundWork`].
 //!
 //! # Invariants
 //!
-//! * Operations are carried out in the order in which they were made. Appends that follow each other
-//!   are one write and one sync; an epoch behind them is written after that sync.
-//! * While there is no room everything waits behind the append that found none.
-//! * After a failure that latched nothing is carried out any more, and nothing is promised.
-//! * What takes as long as the log or a tree is large is no work for the log's thread: see [`BackgroundWork`]. A search
-//!   that fails is no failure of the log.
-//! * A staged snapshot waits for its installation alone: any other operation of a learner means that it was given up.
-//! * Damaged files stay in their place until a leader proposes an epoch: it was elected without this member's vote, so
-//!   that a majority of the others holds everything. They are set aside then, before anything is written.
-//! * A staged snapshot changes nothing before its [`DiskOp::Install`]; one that the disk did not take
-//!   is a failure like that of the log.
+//! * Operations are executed in the order in which they were submitted. Consecutive appends share one write
+//!   and one sync. An epoch that was queued after them is written only after that sync.
+//! * While an append is waiting for disk space, all later operations wait too.
+//! * After a permanent failure, no further operation is executed and nothing more is reported as durable. A
+//!   failed search of the log is not such a failure.
+//! * A snapshot received from a leader is *staged*: it changes nothing until its [`DiskOp::Install`]. If an
+//!   append, a write of `currentEpoch` or a `Settle` comes first, the learner has abandoned the snapshot and
+//!   it is freed.
+//! * An I/O error while writing a received snapshot is a permanent failure, like one while writing the log.
+//! * Damaged files stay in place until a leader proposes an epoch. That leader was elected without this
+//!   member's vote, so the other members have every committed transaction. The files are then moved aside
+//!   before anything is written.
 
 use super::background::BackgroundWork;
 use super::branch::Branch;
@@ -30,47 +37,52 @@ use crate::types::{LinkId, Zxid, mutant};
 use crate::zab::Proposal;
 use std::collections::VecDeque;
 
-/// What a member's disk has to know of the configuration.
+/// The settings that a [`MemberWorker`] needs.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct MemberRules {
-    /// Digests, extended types: how a database is rebuilt.
+    /// The settings for rebuilding the tree, such as whether digests and extended types are enabled.
     pub tree: TreeConfig,
-    /// Transactions of late that are handed back with a reloaded database (`commitLogCount`).
+    /// `commitLogCount`: how many of the last transactions are returned with a reloaded database.
     pub window: usize,
-    /// `snapshotSizeFactor`: how much log, against the newest snapshot, is sent in its place;
-    /// `None` is nothing.
+    /// `snapshotSizeFactor`: a learner is synchronized from the log only if the missing part is at most this
+    /// fraction of the size of the newest snapshot. With `None`, it is never synchronized from the log.
     pub snapshot_size_factor: Option<f64>,
 }
 
-/// Owns storage and epochs of a member.
+/// Owns a member's storage and epoch files, and executes its disk operations.
 pub struct MemberWorker<D: Disk> {
     worker: Worker<D>,
     /// `None` on a standalone server.
     epochs: Option<Epochs<D>>,
     rules: MemberRules,
-    /// Takes what is no work for this thread; without it everything is done here.
+    /// Sends long-running work to another thread. If this is `None`, the work runs on the calling thread.
     background: Option<Box<dyn Fn(BackgroundWork<D>) + Send>>,
     branch: Branch,
+    /// The operations that have not been executed yet, oldest first.
     waiting: VecDeque<DiskOp>,
+    /// A complete snapshot that is waiting to be installed, and the link on which it arrived.
     staged: Option<(LinkId, Staged<D>)>,
-    /// The snapshot that a leader sent, until the epoch is adopted, and the last transaction behind it.
+    /// The zxid of a snapshot installed from a leader, and the last transaction appended after it. This is
+    /// kept until `currentEpoch` is written.
     installed: Option<(Zxid, Option<Proposal>)>,
-    /// Where history ends.
+    /// The last durable zxid.
     last: Durable<Zxid>,
-    /// A committed zxid that [`MemberWorker::refresh`] has yet to record.
+    /// A committed zxid that [`MemberWorker::refresh`] has not recorded yet.
     committed: Option<Zxid>,
-    /// The committed zxid that it recorded last.
+    /// The committed zxid that was last recorded.
     recorded: Zxid,
-    /// The failure was told.
+    /// Whether the permanent failure has been reported to the member.
     told: bool,
-    /// How the storage is, as it was told last: that there is room again is told whatever had none.
+    /// The storage state that was last reported to the member. This can be `Full` because an epoch could not
+    /// be written, even if the log itself was never full. The member must be notified of free space in either
+    /// case.
     said: StorageState,
-    /// Something waited for room when that was told.
+    /// Whether that report said that operations were waiting for disk space.
     starved: bool,
 }
 
 impl<D: Disk> MemberWorker<D> {
-    /// Goes on with what a start found; `last` is the end of its history.
+    /// Creates the worker for a recovered member. `last` is the last zxid of its history.
     pub fn new(
         storage: Storage<D>,
         epochs: Epochs<D>,
@@ -81,7 +93,7 @@ impl<D: Disk> MemberWorker<D> {
         MemberWorker { epochs: Some(epochs), ..MemberWorker::standalone(storage, last, policy, rules) }
     }
 
-    /// The disk of a standalone server, which promises no epochs.
+    /// Creates the worker for a standalone server, which has no epoch files.
     pub fn standalone(
         storage: Storage<D>,
         last: Durable<Zxid>,
@@ -90,7 +102,8 @@ impl<D: Disk> MemberWorker<D> {
     ) -> MemberWorker<D> {
         let branch = Branch::default();
         if storage.database() == Database::Missing {
-            // A snapshot of a database that is not to be trusted would be trusted by the next start.
+            // Block snapshots until a leader has supplied a database. A snapshot of the empty placeholder
+            // tree would be taken for a valid database at the next start.
             branch.hold().replace();
         }
         MemberWorker {
@@ -111,24 +124,29 @@ impl<D: Disk> MemberWorker<D> {
         }
     }
 
-    /// From now on `background` hands long work to another thread, and the member is told what comes of it.
+    /// Sets the function that sends long-running work to another thread. That thread must deliver any
+    /// resulting completion to the member.
     pub fn set_background(&mut self, background: impl Fn(BackgroundWork<D>) + Send + 'static) {
         self.background = Some(Box::new(background));
     }
 
-    /// For those who write snapshots.
+    /// Returns the lock that snapshot writers use to detect that the history was replaced.
     pub fn branch(&self) -> Branch {
         self.branch.clone()
     }
 
-    /// Keeps what `link` brought, complete, until its [`DiskOp::Install`]; that of an earlier link is dropped,
-    /// also where it comes later: it was given up.
+    /// Keeps a complete snapshot received on `link` until its [`DiskOp::Install`].
+    ///
+    /// Only the snapshot from the most recent link is kept. The member has abandoned any earlier link, even
+    /// if the snapshot from that link is completed later.
     pub fn stage(&mut self, link: LinkId, staged: Staged<D>) {
+        // The ids of outgoing links increase, so a lower id means an earlier link.
         let late = self.staged.as_ref().is_some_and(|(of, _)| *of > link);
         let given_up = if late { Some((link, staged)) } else { self.staged.replace((link, staged)) };
         self.free(given_up);
     }
 
+    /// Frees an abandoned snapshot in the background, because dropping a large tree can take seconds.
     fn free(&self, given_up: Option<(LinkId, Staged<D>)>) {
         if let Some((_, staged)) = given_up {
             self.in_background(BackgroundWork::Free(Box::new(staged)));
@@ -145,22 +163,27 @@ impl<D: Disk> MemberWorker<D> {
         }
     }
 
-    /// A snapshot that was coming could not be written. For want of room it comes again with the next
-    /// leader; anything else is final, as it is for the log: a member that asked every leader anew for
-    /// what its disk does not take would never be one, and never be missed.
+    /// Called when a snapshot that was being received could not be written to disk.
+    ///
+    /// If the disk was full, the member simply requests the snapshot again later. Any other error is a
+    /// permanent failure, as it is for the log. Otherwise the member would request a snapshot from every
+    /// leader and never finish synchronizing, without its broken disk being reported.
     pub fn not_received(&mut self, e: StorageError) {
         if !e.is_full() && !mutant::on("broken-disk-receives") {
             self.worker.fail(e);
         }
     }
 
-    /// Carries out what waits and `ops`, as far as there is room; `ops` is empty afterwards.
+    /// Queues `ops`, leaving the vector empty, and executes as many queued operations as disk space allows.
+    /// Returns their completions.
     pub fn handle(&mut self, ops: &mut Vec<DiskOp>) -> Vec<DiskDone> {
         for op in ops.drain(..) {
             match op {
-                // Kept out of the queue, where it would split a group commit in two.
+                // This is recorded later by `refresh`. In the queue, it would split a group commit in two.
                 DiskOp::Committed(zxid) => self.committed = Some(zxid),
                 DiskOp::Truncate(_) | DiskOp::Install { .. } => {
+                    // A pending committed zxid refers to the history that is about to be replaced, and may be
+                    // wrong for the new one.
                     self.committed = None;
                     self.waiting.push_back(op);
                 }
@@ -172,8 +195,8 @@ impl<D: Disk> MemberWorker<D> {
         done
     }
 
-    /// Looks at the room left, and tries again what waits for it: called about once a second.
-    /// Answers when something changed.
+    /// Checks the free disk space, and retries the operations that are waiting for it. This is called about
+    /// once a second. It returns completions only if there is something to report.
     pub fn check(&mut self) -> Vec<DiskDone> {
         let completion = self.worker.check();
         let mut done = Vec::new();
@@ -184,21 +207,30 @@ impl<D: Disk> MemberWorker<D> {
         self.work(&mut done);
         let waits = !self.waiting.is_empty() || self.worker.is_stalled();
         let state = self.worker.state();
-        // A disk that stays small, or fills slowly, is full for growth alone: its log goes on.
+        // A disk that is small or fills slowly may stay in the `Full` state, in which the database must not
+        // grow but the log can still be written. A member that withdrew because its log was blocked must be
+        // notified in that case too.
         let goes_on = state == StorageState::Full && self.starved && self.worker.storage().has_room();
+        // Report available space only after the queue has drained, because the member rejoins the ensemble in
+        // response.
         if !waits && (goes_on || (state == StorageState::Good && self.said == StorageState::Full)) {
             done.push(self.room(state));
         }
         done
     }
 
+    /// Executes queued operations until the queue is empty, the disk is full or the storage has failed.
     fn work(&mut self, done: &mut Vec<DiskDone>) {
         let mut group: Vec<Proposal> = Vec::new();
         while self.worker.failure().is_none() {
+            // No operation may overtake an append that is waiting for disk space. In particular,
+            // `currentEpoch` must not be written before the history that it stands for.
             if self.worker.is_stalled() && !self.give_up() {
                 break;
             }
             let op = self.waiting.pop_front();
+            // A learner that is going to install a snapshot does so before any of these operations, so a
+            // snapshot that is still staged has been abandoned.
             if matches!(op, Some(DiskOp::Append(_) | DiskOp::Current(_) | DiskOp::Settle)) {
                 let given_up = self.staged.take();
                 self.free(given_up);
@@ -206,11 +238,15 @@ impl<D: Disk> MemberWorker<D> {
             match op {
                 None => break,
                 Some(DiskOp::Append(first)) => {
+                    // Group commit: all consecutive appends share one write and one sync. The group ends at
+                    // any other operation, which preserves the order.
                     group.push(first);
                     while matches!(self.waiting.front(), Some(DiskOp::Append(_))) {
                         let Some(DiskOp::Append(next)) = self.waiting.pop_front() else { break };
                         group.push(next);
                     }
+                    // The last transaction before `currentEpoch` is the one from which an installed snapshot
+                    // is exact (see `store_exact_from`).
                     if let Some((_, last)) = &mut self.installed {
                         *last = group.last().cloned();
                     }
@@ -220,7 +256,8 @@ impl<D: Disk> MemberWorker<D> {
                 Some(DiskOp::Find { link, zxid }) => done.extend(self.find(link, zxid)),
                 Some(op) => match self.one(&op) {
                     Ok(answer) => done.push(answer),
-                    // It is tried again with the next call, unless nobody waits for it any more.
+                    // There was no space for the epoch file. The operation goes back to the front of the
+                    // queue and is retried in the next call, unless the role that requested it has ended.
                     Err(e) if e.is_full() && is_epoch(&op) => {
                         self.waiting.push_front(op);
                         if !self.give_up() {
@@ -232,6 +269,8 @@ impl<D: Disk> MemberWorker<D> {
                 },
             }
         }
+        // The failure is reported once. The queued operations are dropped, because none of them can be made
+        // durable any more.
         if let Some(e) = self.worker.failure().filter(|_| !self.told) {
             self.told = true;
             done.push(DiskDone::Failed(e.to_string()));
@@ -239,7 +278,11 @@ impl<D: Disk> MemberWorker<D> {
         }
     }
 
-    /// What waits for room is given up if somebody asks where history ends.
+    /// If a `Settle` is queued, drops all operations before it, including the appends that are waiting for
+    /// disk space. Returns whether it did so.
+    ///
+    /// `Settle` means that the role which submitted those operations has ended. Dropping them is safe because
+    /// they were never reported as durable, so this member has not acknowledged them.
     fn give_up(&mut self) -> bool {
         let Some(at) = self.waiting.iter().position(|op| *op == DiskOp::Settle) else { return false };
         self.waiting.drain(..at);
@@ -254,32 +297,42 @@ impl<D: Disk> MemberWorker<D> {
         DiskDone::Logged { durable, state, snapshot_due, waiting, written }
     }
 
-    /// There is room again, or none for what waits.
+    /// Builds a completion that only reports the storage state and the number of waiting operations.
     fn room(&mut self, state: StorageState) -> DiskDone {
         let waiting = self.waiting.len();
         (self.said, self.starved) = (state, waiting > 0);
         DiskDone::Logged { durable: None, state, snapshot_due: false, written: (0, 0), waiting }
     }
 
+    /// Executes one operation other than an append, a search or a record of the committed zxid.
     fn one(&mut self, op: &DiskOp) -> Result<DiskDone> {
         match *op {
             DiskOp::Append(_) | DiskOp::Find { .. } | DiskOp::Committed(_) => {
-                Err(StorageError::bug("this operation stands alone"))
+                Err(StorageError::bug("this disk operation must be handled by the queue, not executed on its own"))
             }
             DiskOp::Accepted(epoch) => {
+                // `acceptedEpoch` is the first write after a leader has been found, so this is when damaged
+                // files are moved aside.
                 self.set_damage_aside()?;
                 self.epochs()?.set_accepted(epoch).map(DiskDone::Accepted)
             }
             DiskOp::Current(epoch) => {
                 self.keep_exact();
+                // All earlier appends are durable at this point. The order of the two steps matters: the log
+                // stops being marked as possibly incomplete only after the epoch is durable, so a crash in
+                // between leaves the member abstaining.
                 let adopted = self.epochs()?.set_current(epoch)?;
                 self.worker.storage_mut().adopted()?;
                 Ok(DiskDone::Current(adopted))
             }
+            // If one of these two copies fails, the storage fails. That keeps the following operations from
+            // destroying what may be the only copy of committed data.
             DiskOp::Preserve(generation) => {
                 self.worker.storage().preserve(generation).map(DiskDone::Preserved)
             }
             DiskOp::Copy(last) => self.worker.storage().copy(last).map(DiskDone::Preserved),
+            // The next two copies are only a precaution, so an error is reported but does not fail the
+            // storage.
             DiskOp::CopyIfPossible(last) => {
                 Ok(DiskDone::TailKept(self.worker.storage().copy(last).map_err(|e| e.to_string())))
             }
@@ -294,11 +347,14 @@ impl<D: Disk> MemberWorker<D> {
                     .keep(&evidence.file_name(), &evidence.report())
                     .map_err(|e| e.to_string()),
             )),
+            // The queue is processed in order, so every earlier operation has been completed or dropped, and
+            // `last` is final.
             DiskOp::Settle => Ok(DiskDone::Settled { last: self.last }),
         }
     }
 
-    /// There is a leader to learn from: makes place for what it sends.
+    /// Moves any damaged files aside and creates new epoch files. Called once there is a leader that can
+    /// supply the data again.
     fn set_damage_aside(&mut self) -> Result<()> {
         match &mut self.epochs {
             Some(epochs) => self.worker.storage_mut().set_aside(|| epochs.renew()),
@@ -307,25 +363,32 @@ impl<D: Disk> MemberWorker<D> {
     }
 
     fn epochs(&mut self) -> Result<&mut Epochs<D>> {
-        self.epochs.as_mut().ok_or_else(|| StorageError::bug("a standalone server promises no epochs"))
+        self.epochs.as_mut().ok_or_else(|| StorageError::bug("a standalone server has no epoch files to write"))
     }
 
+    /// Removes all transactions after `to`, and rebuilds the database from the remaining files.
     fn truncate(&mut self, to: Zxid) -> Result<DiskDone> {
         let branch = self.branch.clone();
+        // The lock prevents a snapshot that contains the removed transactions from being completed during or
+        // after the truncation.
         let mut held = branch.hold();
         let storage = self.worker.storage_mut();
         let last: Durable<Zxid> = match storage.truncate(to) {
             Ok(last) => last,
+            // The remaining files would not be enough to rebuild the tree at `to`. Nothing was changed, so
+            // the member can still recover by requesting a snapshot.
             Err(e) if e.trouble == Trouble::Unavailable => {
                 return Ok(DiskDone::NotTruncated(e.to_string()));
             }
+            // The files may be partly truncated, so the error is permanent even if the cause is a full disk.
             Err(e) => return Err(e.final_even_if_full()),
         };
         held.replace();
+        // Applied transactions cannot be undone, so the tree is rebuilt from the snapshot and the log.
         let mut load = Load::new(self.rules.tree, self.rules.window);
         let found = storage.reload(&mut load)?;
         if found.last != *last.get() {
-            let text = format!("history was cut at {} and reads up to {}", last.get(), found.last);
+            let text = format!("the log was truncated to {}, but reloading it ended at {}", last.get(), found.last);
             return Err(StorageError::bug(text));
         }
         let (recovered, window) = load.finish();
@@ -333,15 +396,17 @@ impl<D: Disk> MemberWorker<D> {
         Ok(DiskDone::Reloaded { last, recovered: Box::new(recovered), window })
     }
 
+    /// Replaces all local data with the staged snapshot from `link`.
     fn install(&mut self, link: LinkId) -> Result<DiskDone> {
         let staged = self.staged.take().filter(|(of, _)| *of == link);
         let Some((_, staged)) = staged else {
-            return Err(StorageError::bug(format!("{link} brought no snapshot to install")));
+            return Err(StorageError::bug(format!("there is no snapshot from {link} to install")));
         };
         let branch = self.branch.clone();
         let mut held = branch.hold();
         let Staged { writer, tail, recovered } = staged;
-        // Final even for want of room: the marks say already that a snapshot is coming.
+        // An error is permanent even if the cause is a full disk, because the storage has already recorded
+        // that an installation is in progress.
         let zxid = writer.zxid();
         let last = match mutant::on("snapshot-in-memory") {
             true => Ok(self.last.map(|_| zxid)),
@@ -351,10 +416,13 @@ impl<D: Disk> MemberWorker<D> {
         held.replace();
         self.last = last;
         self.installed = self.epochs.is_some().then_some((zxid, None));
+        // The tree was built while the snapshot was being received, so the file does not have to be read
+        // back.
         Ok(DiskDone::Reloaded { last, recovered: Box::new(recovered), window: Vec::new() })
     }
 
-    /// NEWLEADER came: with the last transaction before it the tree that the leader sent is exact.
+    /// Records the zxid from which an installed snapshot is exact. This is called when NEWLEADER has arrived,
+    /// because a fuzzy snapshot is exact once the last transaction before NEWLEADER has been applied.
     fn keep_exact(&mut self) {
         if let Some((snapshot, Some(last))) = self.installed.take()
             && let Some(exact) = ExactFrom::new(snapshot, &last)
@@ -368,33 +436,36 @@ impl<D: Disk> MemberWorker<D> {
         self.in_background(BackgroundWork::Search(search))
     }
 
-    /// Updates the durable marks and the committed zxid on disk. Called about once a second, and at the end.
+    /// Writes the committed zxid, and the marks that record how far the log is synced. This is called about
+    /// once a second, and at shutdown.
     pub fn refresh(&mut self) {
         if self.worker.failure().is_some() {
             return;
         }
-        // A standalone server commits whatever it logs. The record protects that when it later joins an ensemble.
+        // A standalone server commits every transaction that it logs. Recording that protects its data if it
+        // later joins an ensemble.
         if self.epochs.is_none() && *self.last.get() != self.recorded {
             self.committed = Some(*self.last.get());
         }
         match self.worker.storage_mut().refresh(self.committed) {
             Ok(()) => self.recorded = self.committed.take().unwrap_or(self.recorded),
+            // `committed` stays set, so the next call tries again.
             Err(e) if e.is_full() => {}
             Err(e) => self.worker.fail(e),
         }
     }
 
-    /// The log is idle, or ends: the durable marks become exact.
+    /// Durably records exactly how far the log is synced. Called when the log is idle, and at shutdown.
     pub fn settle(&mut self) {
         self.worker.settle();
     }
 
-    /// Removes snapshots and logs beyond the newest `keep` snapshots.
+    /// Removes all but the newest `keep` snapshots, and the log files that are no longer needed.
     pub fn purge(&mut self, keep: usize) -> Result<Vec<Notice>> {
         self.worker.purge(keep)
     }
 
-    /// The error after which nothing is promised any more.
+    /// Returns the permanent failure, if there is one. After it, nothing more is reported as durable.
     pub fn failure(&self) -> Option<&StorageError> {
         self.worker.failure()
     }

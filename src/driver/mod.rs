@@ -1,19 +1,19 @@
-//! Turns the core's outputs into storage calls: group commit, proofs, snapshot order.
+//! Executes the disk operations that the replicated state machine requests, using the storage layer.
 //!
-//! Pure like everything below the line: production runs a [`Worker`] in the log thread and a
-//! [`SnapshotJob`] in the snapshot thread, the simulator runs the same two at virtual times. In an
-//! ensemble a [`MemberWorker`] carries out everything that a member asks of the disk, and links
-//! bring and take snapshots and logs by [`SnapshotReceiver`], [`SnapshotSender`] and
-//! [`LogSender`].
+//! This module starts no threads and reads no clock. The server runs a [`LogWorker`] on its disk thread and a
+//! [`SnapshotJob`] on its snapshot thread, and the simulator runs the same code in virtual time. A
+//! [`MemberWorker`] wraps the log worker and adds the other operations of an ensemble member, such as writing
+//! epochs and truncating the log. [`SnapshotSender`], [`SnapshotReceiver`] and [`LogSender`] transfer
+//! snapshots and log ranges between members.
 //!
 //! # Invariants
 //!
-//! * Entries are appended in the order in which the core made them, and a proof covers
-//!   exactly what its sync covered.
-//! * A snapshot holds a state that was applied, hence durable; the log was rolled before it,
-//!   so that old segments become free with old snapshots.
-//! * "No room" loses nothing: what was not taken is kept and tried again.
-//! * What a leader sends in place of our history is nowhere visible before all of it is there.
+//! * Transactions are appended in the order in which they were submitted. A zxid is reported as durable only
+//!   if a completed sync covered it.
+//! * A snapshot contains only transactions that have been applied to the tree. The log is rolled before a
+//!   snapshot is taken, so that old log files can be purged together with old snapshots.
+//! * A full disk loses nothing. Transactions that could not be written are kept and retried.
+//! * A snapshot received from a leader does not replace any local data until it is complete.
 
 mod background;
 mod branch;

@@ -1,24 +1,22 @@
-//! When it is time for a snapshot (`SyncRequestProcessor.shouldSnapshot`).
+//! Decides when to take a snapshot, like ZooKeeper's `SyncRequestProcessor.shouldSnapshot`.
 //!
-//! # Invariants
-//!
-//! * The next snapshot is due after a random half to all of snapCount transactions, or of
-//!   snapSizeLimitInKb of log: members of an ensemble do not all snapshot at once.
+//! A snapshot is due after `snapCount` transactions or `snapSizeLimitInKb` of log, whichever comes first.
+//! Each time, both limits are reduced to a random value between half and all of the configured one, so that
+//! the members of an ensemble do not all take their snapshots at the same time.
 
 use crate::config::settings;
 
-/// A small generator for the spread (SplitMix64): its seed is entropy from the I/O layer, so that
-/// the simulator can repeat what it drew.
+/// A small pseudo-random number generator (SplitMix64). The caller supplies the seed, so a simulation can be
+/// replayed exactly.
 #[derive(Clone, Debug)]
 pub struct Spread(u64);
 
 impl Spread {
-    /// Starts from a seed.
     pub fn new(seed: u64) -> Spread {
         Spread(seed)
     }
 
-    /// A number below `bound`; 0 for a bound of 0.
+    /// Returns a number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -28,7 +26,7 @@ impl Spread {
     }
 }
 
-/// Counts what was logged since the last snapshot.
+/// Counts the transactions and bytes that were logged since the last snapshot.
 #[derive(Clone, Debug)]
 pub struct SnapshotPolicy {
     count_limit: u64,
@@ -36,12 +34,15 @@ pub struct SnapshotPolicy {
     spread: Spread,
     count: u64,
     bytes: u64,
+    /// The randomized number of transactions at which the next snapshot is due.
     count_due: u64,
+    /// The randomized number of bytes at which the next snapshot is due.
     size_due: u64,
 }
 
 impl SnapshotPolicy {
-    /// `snapCount` and `snapSizeLimitInKb`, and a seed for the spread.
+    /// Creates a policy from the `snapCount` and `snapSizeLimitInKb` settings, and a seed for randomizing
+    /// them.
     pub fn new(s: &settings::Storage, seed: u64) -> SnapshotPolicy {
         let mut policy = SnapshotPolicy {
             count_limit: u64::from(s.snap_count).max(2),
@@ -56,7 +57,8 @@ impl SnapshotPolicy {
         policy
     }
 
-    /// So much was logged. Is a snapshot due? Then counting starts anew.
+    /// Counts newly logged transactions and bytes. Returns true if a snapshot is due, in which case counting
+    /// starts again from zero.
     pub fn logged(&mut self, transactions: u64, bytes: u64) -> bool {
         self.count += transactions;
         self.bytes += bytes;

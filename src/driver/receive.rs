@@ -1,13 +1,18 @@
-//! A snapshot that comes over a link: the records of a snapshot file without its header and seals,
-//! then the string "BenWasHere" (`LearnerHandler`, `Learner.syncWithLeader`).
+//! Receives a snapshot from a leader.
+//!
+//! On the wire, a snapshot consists of the records of a snapshot file without the file header and the
+//! checksums, followed by the signature string "BenWasHere". See ZooKeeper's `LearnerHandler` and
+//! `Learner.syncWithLeader`. The stream has no length prefix, so the receiver must parse every record to find
+//! its end.
 //!
 //! # Invariants
 //!
-//! * Bytes go to a file of ours as they come, and into a tree; both are thrown away unless the
-//!   signature is reached. Nothing of it is visible before [`super::MemberWorker`] installs it.
-//! * No more than one record of the peer's is held back, and none beyond [`SNAPSHOT_RECORD_BYTES`]:
-//!   a length that a peer merely claims costs nothing.
-//! * What stands behind the signature is left to the caller.
+//! * Records are written to a temporary file and added to a new tree as they arrive. Both are discarded
+//!   unless the signature is reached, and neither replaces any data until [`super::MemberWorker`] installs
+//!   the snapshot.
+//! * At most one incomplete record is buffered, and it may not exceed [`SNAPSHOT_RECORD_BYTES`]. No memory is
+//!   allocated based on a length field alone.
+//! * Any bytes after the signature are left in the caller's buffer.
 
 use crate::disk::Disk;
 use crate::limits::SNAPSHOT_RECORD_BYTES;
@@ -22,19 +27,19 @@ use bytes::{Buf, BytesMut};
 use std::fmt;
 use std::path::Path;
 
-/// Why a snapshot was not received.
+/// The reason why a snapshot could not be received.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum NotReceived {
-    /// The peer's bytes are no snapshot.
+    /// The peer sent data that is not a valid snapshot.
     Peer(String),
-    /// The disk did not take it.
+    /// The snapshot could not be written to disk.
     Disk(StorageError),
 }
 
 impl fmt::Display for NotReceived {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NotReceived::Peer(what) => write!(f, "peer: the leader's snapshot is none: {what}"),
+            NotReceived::Peer(what) => write!(f, "peer: the leader sent an invalid snapshot: {what}"),
             NotReceived::Disk(e) => e.fmt(f),
         }
     }
@@ -42,7 +47,7 @@ impl fmt::Display for NotReceived {
 
 impl std::error::Error for NotReceived {}
 
-/// A snapshot of which everything is there.
+/// A snapshot that has been received completely and is ready to be installed.
 pub struct Staged<D: Disk> {
     pub(super) writer: SnapshotWriter<D>,
     pub(super) tail: Tail,
@@ -50,13 +55,14 @@ pub struct Staged<D: Disk> {
 }
 
 impl<D: Disk> Staged<D> {
-    /// A snapshot that was written beside what there is, and the state in it.
+    /// Creates a staged snapshot from its temporary file, its trailers and the database that it contains.
     pub fn new(writer: SnapshotWriter<D>, tail: Tail, recovered: Recovered) -> Staged<D> {
         Staged { writer, tail, recovered }
     }
 }
 
-/// What comes next.
+/// The kind of record that the receiver expects next. `Session` and `Acl` hold the number of remaining
+/// records of that kind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Next {
     SessionCount,
@@ -65,10 +71,11 @@ enum Next {
     Acl(usize),
     Node,
     Signature,
+    /// The signature has been read, so the snapshot is complete.
     Nothing,
 }
 
-/// Takes a snapshot in pieces of any size.
+/// Receives a snapshot incrementally, in chunks of any size.
 pub struct SnapshotReceiver<D: Disk> {
     writer: SnapshotWriter<D>,
     rebuild: Rebuild,
@@ -82,12 +89,12 @@ pub struct SnapshotReceiver<D: Disk> {
 }
 
 impl<D: Disk> SnapshotReceiver<D> {
-    /// Begins the file in `dir`, the `version-2` folder, of the snapshot that ends with `zxid` and
-    /// comes by `link`.
+    /// Creates the temporary file for a snapshot at `zxid` that arrives on `link`. `dir` is the `version-2`
+    /// directory.
     ///
     /// # Errors
     ///
-    /// The file cannot be made.
+    /// Fails if the file cannot be created.
     pub fn begin(
         disk: &D,
         dir: &Path,
@@ -96,6 +103,8 @@ impl<D: Disk> SnapshotReceiver<D> {
         link: LinkId,
         zxid: Zxid,
     ) -> Result<SnapshotReceiver<D>, StorageError> {
+        // The file name includes the link, because a transfer on an abandoned link may still be writing its
+        // own file.
         let writer = SnapshotWriter::beside(disk, dir, zxid, &format!("{}.", link.0), rules.compression)?;
         let mut rebuild = Rebuild::new(tree);
         rebuild.begin_snapshot();
@@ -112,21 +121,24 @@ impl<D: Disk> SnapshotReceiver<D> {
         })
     }
 
-    /// The last transaction of the snapshot, as the leader said it.
+    /// Returns the zxid of the snapshot, as announced by the leader.
     pub fn zxid(&self) -> Zxid {
         self.writer.zxid()
     }
 
-    /// Bytes taken so far: whoever bounds the time of a synchronisation watches them grow.
+    /// Returns the number of bytes consumed so far. The caller can use it to detect whether the transfer is
+    /// making progress.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Takes whole records from the front of `from`; true when the snapshot is complete.
+    /// Consumes the complete records at the front of `from`. Returns true when the whole snapshot has been
+    /// received.
     ///
     /// # Errors
     ///
-    /// The bytes are no snapshot, or the disk did not take them; the receiver is to be dropped.
+    /// Fails if the data is not a valid snapshot or cannot be written to disk. The receiver must not be used
+    /// after an error.
     pub fn feed(&mut self, from: &mut BytesMut) -> Result<bool, NotReceived> {
         loop {
             let (taken, kept) = self.records(from)?;
@@ -140,7 +152,8 @@ impl<D: Disk> SnapshotReceiver<D> {
         }
     }
 
-    /// Bytes of the whole records at the front, and how many of them belong into the file.
+    /// Parses the complete records at the front of `from`. Returns the number of bytes consumed, and how many
+    /// of those belong in the snapshot file.
     fn records(&mut self, from: &[u8]) -> Result<(usize, usize), NotReceived> {
         let mut at = 0;
         loop {
@@ -156,12 +169,14 @@ impl<D: Disk> SnapshotReceiver<D> {
             let len = match measured {
                 Measure::Whole(len) => len,
                 Measure::More(need) if need > SNAPSHOT_RECORD_BYTES => {
-                    return Err(NotReceived::Peer(format!("a record of {need} bytes cannot be")));
+                    return Err(NotReceived::Peer(format!("a record of {need} bytes exceeds the size limit")));
                 }
+                // The record is incomplete. It stays in the caller's buffer until more data arrives.
                 Measure::More(_) => return Ok((at, at)),
                 Measure::Bad(what) => return Err(NotReceived::Peer(what)),
             };
             let record = rest.get(..len).unwrap_or(&[]);
+            // The signature exists only on the wire, so it is consumed but not written to the file.
             if self.next == Next::Signature {
                 self.next = Next::Nothing;
                 return Ok((at + len, at));
@@ -171,7 +186,7 @@ impl<D: Disk> SnapshotReceiver<D> {
         }
     }
 
-    /// Takes one whole record.
+    /// Decodes one complete record, and adds its contents to the new database.
     fn take(&mut self, record: &[u8]) -> Result<(), String> {
         let mut r = crate::jute::Reader::new(record);
         let bad = |e: crate::jute::JuteError| e.to_string();
@@ -192,10 +207,13 @@ impl<D: Disk> SnapshotReceiver<D> {
                     self.rebuild.node(&node)?;
                     Next::Node
                 }
+                // The end marker after the last znode.
                 None => Next::Signature,
             },
             other => other,
         };
+        // The sessions and ACLs are complete. They must be added before the first znode, because znodes refer
+        // to the ACLs by id.
         if self.next == Next::Node && self.nodes == 0 {
             let (sessions, acls) = (std::mem::take(&mut self.sessions), std::mem::take(&mut self.acls));
             self.rebuild.head(SnapshotHead { sessions, acls });
@@ -203,21 +221,22 @@ impl<D: Disk> SnapshotReceiver<D> {
         Ok(())
     }
 
-    /// Everything is there: what [`super::MemberWorker::stage`] takes.
+    /// Finishes receiving, and returns the snapshot to pass to [`super::MemberWorker::stage`].
     ///
     /// # Errors
     ///
-    /// The signature was not reached, or the records are no tree.
+    /// Fails if the signature has not been reached, or if the records do not form a valid tree.
     pub fn finish(self) -> Result<Staged<D>, NotReceived> {
         let SnapshotReceiver { writer, mut rebuild, tree, last_zxid, next, .. } = self;
         if next != Next::Nothing {
-            return Err(NotReceived::Peer("it ends before its signature".to_owned()));
+            return Err(NotReceived::Peer("the data ends before the signature".to_owned()));
         }
         let zxid = writer.zxid();
         rebuild.end_snapshot(zxid, None).map_err(NotReceived::Peer)?;
         let recovered = rebuild.finish();
+        // The stream has no trailers, so the digest for the file is computed from the new tree.
         let digest = tree.digest.then(|| {
-            // Before the first transaction the trailer says nothing, as in Java.
+            // Before the first transaction, the digest trailer contains a zero digest, as in ZooKeeper.
             let digest = if zxid == Zxid::ZERO { 0 } else { recovered.tree.digest() };
             ZxidDigest { zxid, version: DIGEST_VERSION, digest }
         });

@@ -1,8 +1,10 @@
-//! Looks a learner's place up in the log, on any thread: a segment that nobody has read since the start takes seconds.
+//! Looks up a learner's last zxid in the log, so that the leader can choose between DIFF, TRUNC and SNAP.
 //!
-//! # Invariants
+//! A search can run on any thread. It should not run on the disk thread, because the first search in a log
+//! file after a start can take seconds.
 //!
-//! * A search that fails finds nothing: the learner is sent a snapshot. The log that is written is not touched.
+//! A search only reads the log, and its failure is not a storage failure. A failed search reports that
+//! nothing was found, and the learner is then sent a snapshot.
 
 use crate::disk::Disk;
 use crate::replica::DiskDone;
@@ -11,7 +13,7 @@ use crate::storage::{LogReader, Result, Storage, StorageError};
 use crate::types::{LinkId, Zxid};
 use crate::zab::LogView;
 
-/// A search that is to be carried out.
+/// A prepared search that is ready to run.
 pub struct LogSearch<D: Disk> {
     log: LogReader<D>,
     marks: Vec<SegmentMark>,
@@ -22,7 +24,8 @@ pub struct LogSearch<D: Disk> {
 }
 
 impl<D: Disk> LogSearch<D> {
-    /// The search for `zxid`, with which the learner of `link` ends, in what is durable now.
+    /// Prepares a search for `zxid`, the last zxid of the learner on `link`. The search covers only the part
+    /// of the log that is durable now.
     pub(super) fn new(
         storage: &Storage<D>,
         link: LinkId,
@@ -33,7 +36,7 @@ impl<D: Disk> LogSearch<D> {
         LogSearch { log, marks, until, link, zxid, snapshot_size_factor }
     }
 
-    /// Searches. The answer for the member, and why nothing could be found.
+    /// Runs the search. Returns the completion to pass to the member, and the error if the search failed.
     pub fn run(&self) -> (DiskDone, Option<StorageError>) {
         let (view, failure) = match self.look() {
             Ok(view) => (view, None),
@@ -44,9 +47,10 @@ impl<D: Disk> LogSearch<D> {
 
     fn look(&self) -> Result<LogView> {
         let found = self.log.position(&self.marks, self.zxid, self.until)?;
+        // Sending the log is worthwhile only if the missing part is small compared to a snapshot.
         let affordable = match self.snapshot_size_factor {
             None => false,
-            // ZooKeeper takes a bound of nothing for no bound.
+            // ZooKeeper treats a size limit of 0 as unlimited.
             Some(factor) => match (self.log.newest_snapshot_len()? as f64 * factor) as u64 {
                 0 => true,
                 bound => found.bytes <= bound,

@@ -1,10 +1,13 @@
-//! What a link sends that no packet holds: a whole snapshot, and a stretch of the log.
+//! Streams the two things that are too large for a single packet: a snapshot, and a range of the log.
 //!
 //! # Invariants
 //!
-//! * A snapshot is of one moment, whatever is applied meanwhile, and ends with its signature; one
-//!   whose tree was replaced under way ends with an error, and so does its link.
-//! * A chunk is bounded: applying waits for no more than one.
+//! * A snapshot shows the tree at exactly one zxid, regardless of the transactions that are applied while it
+//!   is sent.
+//! * The signature is sent only after a complete snapshot. If the tree is replaced during the transfer, the
+//!   sender fails and the link must be closed.
+//! * Chunks have a limited size, so applying a transaction never has to wait for more than one chunk to be
+//!   encoded.
 
 use crate::disk::Disk;
 use crate::peer::PacketKind;
@@ -18,24 +21,24 @@ use crate::types::Zxid;
 use std::fmt;
 use std::sync::Arc;
 
-/// Why something was not sent to its end.
+/// The reason why a snapshot could not be sent completely.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum NotSent {
-    /// The tree was replaced while its snapshot was sent.
+    /// The tree was replaced while its snapshot was being sent.
     Replaced,
 }
 
 impl fmt::Display for NotSent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NotSent::Replaced => f.write_str("the state was replaced while its snapshot was being sent"),
+            NotSent::Replaced => f.write_str("the local database was replaced while a snapshot of it was being sent"),
         }
     }
 }
 
 impl std::error::Error for NotSent {}
 
-/// Sends a snapshot, chunk by chunk.
+/// Encodes a snapshot for a learner, one chunk at a time.
 #[derive(Debug)]
 pub struct SnapshotSender {
     shared: Arc<Shared>,
@@ -45,26 +48,27 @@ pub struct SnapshotSender {
 }
 
 impl SnapshotSender {
-    /// Sends `task`, a moment of `shared`.
+    /// Creates a sender for `task`, which is a consistent view of the tree in `shared`.
     pub fn new(shared: Arc<Shared>, task: SnapshotTask) -> SnapshotSender {
         SnapshotSender { shared, zxid: task.zxid(), task: Some(task), begun: false }
     }
 
-    /// Sends what a member has opened; `None` if it has ended.
+    /// Creates a sender for a snapshot that a member has opened. Returns `None` if its view has already been
+    /// closed.
     pub fn of(open: OpenSnapshot) -> Option<SnapshotSender> {
         open.into_parts().map(|(shared, task)| SnapshotSender::new(shared, task))
     }
 
-    /// The last transaction of the snapshot.
+    /// Returns the zxid of the last transaction in the snapshot.
     pub fn zxid(&self) -> Zxid {
         self.zxid
     }
 
-    /// Appends about `budget` bytes to `out`; false when those were the last.
+    /// Appends about `budget` bytes to `out`. Returns false if this was the last chunk.
     ///
     /// # Errors
     ///
-    /// The state was replaced meanwhile: what was sent is worth nothing.
+    /// Fails if the tree was replaced during the transfer. The data sent so far is then useless.
     pub fn chunk(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<bool, NotSent> {
         let Some(task) = &mut self.task else { return Ok(false) };
         if !self.begun {
@@ -74,6 +78,8 @@ impl SnapshotSender {
         if self.shared.snapshot_chunk(task, budget, out) {
             return Ok(true);
         }
+        // There are no more znodes, either because all were sent or because the tree was replaced. Only in
+        // the first case may the signature follow, because it makes the learner install the snapshot.
         let complete = task.is_complete();
         self.let_go();
         if !complete {
@@ -83,6 +89,7 @@ impl SnapshotSender {
         Ok(false)
     }
 
+    /// Closes the view, so that the tree can free the old versions of znodes that it kept for it.
     fn let_go(&mut self) {
         if let Some(task) = self.task.take() {
             self.shared.end_snapshot(task);
@@ -96,27 +103,29 @@ impl Drop for SnapshotSender {
     }
 }
 
-/// Sends a stretch of the log, chunk by chunk: a PROPOSAL and a COMMIT for every transaction, as
-/// learners that synchronise are sent what is committed.
+/// Encodes a range of the log for a learner, one chunk at a time. Each transaction is sent as a PROPOSAL
+/// followed by a COMMIT, which is how a synchronizing learner expects to receive committed transactions.
 pub struct LogSender<D: Disk> {
     log: LogIter<D>,
 }
 
 impl<D: Disk> LogSender<D> {
-    /// Everything behind `after`, which the log holds, up to `upto`, which is durable.
+    /// Opens the range of transactions after the zxid `after`, up to and including `upto`. The log must
+    /// contain `after`, and `upto` must be durable.
     ///
     /// # Errors
     ///
-    /// The log cannot be listed.
+    /// Fails if the log files cannot be listed.
     pub fn open(log: &LogReader<D>, after: Zxid, upto: Zxid) -> Result<LogSender<D>, StorageError> {
         log.after(after, upto).map(|log| LogSender { log })
     }
 
-    /// Appends packets until `budget` bytes are reached; false when those were the last.
+    /// Appends packets to `out` until at least `budget` bytes have been added. Returns false if the end of
+    /// the range was reached.
     ///
     /// # Errors
     ///
-    /// The log does not hold all of it (any more), or cannot be read.
+    /// Fails if the log cannot be read or does not contain the whole range, for example after a purge.
     pub fn chunk(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<bool, StorageError> {
         let start = out.len();
         while out.len() - start < budget {

@@ -1,10 +1,11 @@
-//! One snapshot from begin to name, in steps that its caller paces.
+//! Writes one snapshot to disk, in steps whose pace the caller controls.
 //!
 //! # Invariants
 //!
-//! * The tree's point in time is let go whatever happens, also when the job is dropped.
-//! * A state whose last transaction is Z becomes the file of Z, digest and trailer included.
-//! * A state that a leader has replaced meanwhile becomes no file.
+//! * The view of the tree is always closed, even if the job fails or is dropped.
+//! * The file name, the digest and the last-zxid trailer all describe the same transaction: the last one in
+//!   the view.
+//! * If a leader replaces the history while the job is running, no snapshot file is produced.
 
 use super::branch::Branch;
 use crate::disk::{Disk, Durable};
@@ -15,10 +16,11 @@ use crate::types::Zxid;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A snapshot under way.
+/// A snapshot that is being written.
 pub struct SnapshotJob<D: Disk> {
     shared: Arc<Shared>,
     branch: Branch,
+    /// The version of the history when the job started.
     number: u64,
     task: Option<SnapshotTask>,
     writer: Option<SnapshotWriter<D>>,
@@ -29,8 +31,8 @@ pub struct SnapshotJob<D: Disk> {
 }
 
 impl<D: Disk> SnapshotJob<D> {
-    /// Fixes the point in time and begins the file in `dir`, the `version-2` folder. `None` while the tree is in the
-    /// middle of a multi.
+    /// Opens a consistent view of the tree, and creates a temporary file in `dir`, the `version-2` directory.
+    /// Returns `None` while a multi is partly applied.
     pub fn begin(
         shared: &Arc<Shared>,
         disk: &D,
@@ -38,6 +40,8 @@ impl<D: Disk> SnapshotJob<D> {
         rules: &Rules,
         branch: &Branch,
     ) -> Result<Option<SnapshotJob<D>>> {
+        // The version is read before the view is opened. If the history is replaced in between, `finish` sees
+        // a different version and discards the snapshot.
         let Some(number) = branch.number() else { return Err(replaced()) };
         let Some(task) = shared.begin_snapshot() else { return Ok(None) };
         let mut head = Vec::new();
@@ -65,23 +69,24 @@ impl<D: Disk> SnapshotJob<D> {
                 }))
             }
             Err(e) => {
+                // There is no job yet whose `Drop` would close the view.
                 shared.end_snapshot(task);
                 Err(e)
             }
         }
     }
 
-    /// The transaction up to which it reaches.
+    /// Returns the zxid of the last transaction in the snapshot.
     pub fn zxid(&self) -> Zxid {
         self.zxid
     }
 
-    /// Bytes of the file so far.
+    /// Returns the number of bytes written so far.
     pub fn written(&self) -> u64 {
         self.writer.as_ref().map_or(0, SnapshotWriter::written)
     }
 
-    /// Writes about `budget` bytes of znodes; false when those were the last.
+    /// Writes about `budget` bytes of znodes. Returns false if there are no more znodes to write.
     pub fn step(&mut self, budget: usize) -> Result<bool> {
         let (Some(task), Some(writer)) = (&mut self.task, &mut self.writer) else { return Ok(false) };
         self.buffer.clear();
@@ -90,18 +95,21 @@ impl<D: Disk> SnapshotJob<D> {
         Ok(more)
     }
 
-    /// Seals the file and gives it its name.
+    /// Writes the trailers, makes the file durable and renames it to its final name.
     pub fn finish(mut self) -> Result<Durable<SnapshotFile>> {
         let complete = self.task.as_ref().is_some_and(SnapshotTask::is_complete);
         self.let_go();
         let branch = self.branch.clone();
+        // The lock is held until the file has been renamed, so that the history cannot be replaced between
+        // the check and the rename.
         let Some(_same) = branch.hold_if(self.number) else { return Err(replaced()) };
         match self.writer.take().filter(|_| complete) {
             Some(writer) => writer.finish(self.digest, self.last_zxid),
-            None => Err(StorageError::bug("a snapshot is to be sealed before its last znode")),
+            None => Err(StorageError::bug("a snapshot was finished before all of its znodes were written")),
         }
     }
 
+    /// Closes the view, so that the tree can free the old versions of znodes that it kept for it.
     fn let_go(&mut self) {
         if let Some(task) = self.task.take() {
             self.shared.end_snapshot(task);
@@ -110,7 +118,7 @@ impl<D: Disk> SnapshotJob<D> {
 }
 
 fn replaced() -> StorageError {
-    StorageError::unavailable("the history of which a snapshot was begun is replaced by the leader's")
+    StorageError::unavailable("the snapshot was cancelled because the local history is being replaced by the leader's")
 }
 
 impl<D: Disk> Drop for SnapshotJob<D> {

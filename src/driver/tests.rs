@@ -1,4 +1,4 @@
-//! A member's disk, by its operations and answers.
+//! Tests of a member's disk worker, which submit operations and check the completions and the files.
 
 use super::*;
 use crate::disk::mem::{Fault, MemDisk};
@@ -13,7 +13,7 @@ use bytes::BytesMut;
 use std::path::Path;
 
 const LINK: LinkId = LinkId(3);
-/// Znodes of an empty tree, as ZooKeeper counts them.
+/// The number of znodes in an empty tree, as ZooKeeper counts them.
 const EMPTY: usize = 5;
 
 fn dirs() -> Dirs {
@@ -36,7 +36,7 @@ struct Rig {
     start: MemberStart,
 }
 
-/// What a start found, beside what the worker took.
+/// The parts of the recovered state that the tests check and that the worker does not own.
 struct MemberStart {
     znodes: usize,
     window: Vec<i64>,
@@ -157,16 +157,16 @@ fn a_truncation_hands_back_the_database_of_that_point() {
         }
         other => panic!("{other:?}"),
     }
-    assert_eq!(branch.number(), None, "the node has not taken it over");
+    assert_eq!(branch.number(), None, "the node has not switched to the new tree yet");
     assert!(matches!(rig.ask(appends(epoch(2, 1..=1)))[..], [DiskDone::Logged { durable: Some(_), .. }]));
-    // A point that is in no log: the end of it is what lies before.
+    // If the log does not contain the requested zxid, it is truncated to the last transaction before it.
     match rig.ask([DiskOp::Truncate(Zxid::new(2, 0))]).pop() {
         Some(DiskDone::Reloaded { last, .. }) => assert_eq!(*last.get(), Zxid::new(1, 6)),
         other => panic!("{other:?}"),
     }
 }
 
-/// A snapshot of `zxids` as a leader sends it.
+/// Returns a snapshot of the transactions `zxids` as a leader would send it, and its zxid.
 fn sent(zxids: impl IntoIterator<Item = Zxid>) -> (Vec<u8>, Zxid) {
     let mut rig = open(&MemDisk::new());
     rig.ask([DiskOp::Accepted(9)]);
@@ -214,7 +214,7 @@ fn a_snapshot_replaces_everything_once_it_is_installed() {
         }
         assert!(complete && buffer.is_empty(), "in steps of {step}");
         assert_eq!(receiver.bytes(), bytes.len() as u64);
-        // Nothing of it counts yet.
+        // The snapshot is not installed yet, so a crash at this point recovers the old history.
         let seen = open(&rig.disk.crash_losing_all());
         assert_eq!(*seen.start.promises.last.get(), Zxid::new(1, 9));
         rig.worker.stage(LinkId(link), receiver.finish().unwrap());
@@ -234,8 +234,8 @@ fn a_snapshot_replaces_everything_once_it_is_installed() {
     assert_eq!((*again.start.promises.current.get(), *again.start.promises.accepted.get()), (0, 4));
 }
 
-/// A member that only lost its connection would ask the next leader, and the next, for what its disk
-/// does not take.
+/// If an I/O error only closed the connection, the member would request the snapshot from one leader after
+/// another and never be able to store it.
 #[test]
 fn a_disk_that_does_not_take_a_snapshot_that_comes_promises_nothing_more() {
     for (fault, failed) in [(Fault::Io, true), (Fault::NoSpace, false)] {
@@ -243,7 +243,7 @@ fn a_disk_that_does_not_take_a_snapshot_that_comes_promises_nothing_more() {
         rig.disk.fail_at(rig.disk.ops() + 1, fault, false);
         let (dir, zxid) = (dirs().snap(), Zxid::new(4, 20));
         let begun = SnapshotReceiver::begin(&rig.disk, &dir, &rules(), TreeConfig::default(), LINK, zxid);
-        let Err(e) = begun else { panic!("its file was made") };
+        let Err(e) = begun else { panic!("creating the snapshot file should have failed") };
         rig.worker.not_received(e);
         let told = rig.worker.check();
         assert_eq!(told.iter().any(|d| matches!(d, DiskDone::Failed(_))), failed, "{told:?}");
@@ -264,7 +264,7 @@ fn a_snapshot_that_comes_late_by_a_link_that_was_given_up_replaces_none() {
     assert!(matches!(done[..], [DiskDone::Reloaded { .. }]), "{done:?}");
 }
 
-/// An installed snapshot stands alone: what lies before it cannot be rebuilt.
+/// Installing a snapshot removes the earlier history, so no state before it can be rebuilt.
 #[test]
 fn a_truncation_below_an_installed_snapshot_changes_nothing() {
     let (bytes, zxid) = sent(epoch(4, 1..=20));
@@ -280,7 +280,7 @@ fn a_truncation_below_an_installed_snapshot_changes_nothing() {
         other => panic!("{other:?}"),
     }
     assert_eq!(rig.disk.state().names, before.names);
-    // Above it the logs reach.
+    // A zxid after the snapshot can be rebuilt from the log.
     match rig.ask([DiskOp::Truncate(Zxid::new(4, 22))]).pop() {
         Some(DiskDone::Reloaded { last, .. }) => assert_eq!(*last.get(), Zxid::new(4, 22)),
         other => panic!("{other:?}"),
@@ -307,7 +307,7 @@ fn a_snapshot_of_a_history_that_was_cut_meanwhile_gets_no_name() {
     assert_eq!(names(), before);
     assert!(
         SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).is_err(),
-        "not taken over"
+        "the node has not switched to the new tree yet"
     );
     branch.adopt();
     let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap().unwrap();
@@ -325,7 +325,8 @@ fn what_is_no_snapshot_is_refused_and_leaves_nothing_behind() {
         let mut bad = bytes.clone();
         bad[at] ^= 0x80;
         let mut receiver = receiver(&rig, zxid);
-        // Contents of znodes have no checksum of their own here; structure has its bounds.
+        // Znode data has no checksum on the wire, so not every flipped bit is detected. This checks only that
+        // the receiver neither panics nor leaves a file behind.
         let _ = receiver.feed(&mut BytesMut::from(&bad[..]));
     }
     let mut short = receiver(&rig, zxid);
@@ -395,7 +396,7 @@ fn a_search_of_the_log_is_handed_over_and_what_stands_behind_it_goes_on() {
     }
 }
 
-/// A snapshot of 20 million znodes is gigabytes: nobody wants it any more, and it takes seconds to free.
+/// An abandoned snapshot of 20 million znodes occupies gigabytes of memory, and takes seconds to free.
 #[test]
 fn a_snapshot_that_was_given_up_is_freed_before_the_next_one_comes_and_not_by_the_log() {
     let (bytes, zxid) = sent(epoch(4, 1..=5));
@@ -411,7 +412,7 @@ fn a_snapshot_that_was_given_up_is_freed_before_the_next_one_comes_and_not_by_th
     }
 }
 
-/// ZooKeeper sends its tree while it changes: transactions 6 and 7 are in a snapshot of 5.
+/// ZooKeeper sends fuzzy snapshots. Here, the snapshot for zxid 5 already contains transactions 6 and 7.
 #[test]
 fn a_tree_that_a_busy_leader_sent_is_compared_from_newleader_on() {
     let mut rebuild = crate::replica::Rebuild::new(TreeConfig::default());
@@ -419,7 +420,8 @@ fn a_tree_that_a_busy_leader_sent_is_compared_from_newleader_on() {
     let mut digested = Vec::new();
     for zxid in epoch(4, 1..=8) {
         let mut record = crate::txn::decode(&create(zxid).bytes).unwrap();
-        // As ZooKeeper logs it: a transaction that is applied twice changes nothing.
+        // Set the parent's version as ZooKeeper does, so that applying the transaction twice has no further
+        // effect.
         if let Txn::Create(create) = &mut record.txn {
             create.parent_cversion = zxid.counter() as i32;
         }
@@ -443,7 +445,7 @@ fn a_tree_that_a_busy_leader_sent_is_compared_from_newleader_on() {
     assert_eq!((found.start.differences, found.start.last), (Vec::new(), Zxid::new(4, 8)));
     disk.remove(&dirs().own().join("exact-from")).unwrap();
     let found = start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 0).unwrap();
-    assert_eq!(found.start.differences.len(), 1, "transaction 6 alone differs");
+    assert_eq!(found.start.differences.len(), 1, "only the digest of transaction 6 differs");
 }
 
 #[test]
@@ -464,14 +466,14 @@ fn while_there_is_no_room_everything_waits_and_settling_gives_it_up() {
     }
     rig.disk.set_capacity(None);
     let done = rig.worker.check();
-    assert!(done.iter().all(|d| !matches!(d, DiskDone::Accepted(_))), "it was given up");
+    assert!(done.iter().all(|d| !matches!(d, DiskDone::Accepted(_))), "the epoch write was dropped");
     assert!(is_room_told(&done), "{done:?}");
     let next = reached.next().unwrap();
     let done = rig.ask(appends([next]));
     assert!(matches!(&done[..], [DiskDone::Logged { durable: Some(d), .. }] if *d.get() == next), "{done:?}");
 }
 
-/// Is the last word that there is room?
+/// Returns whether the last completion reports that disk space is available.
 fn is_room_told(done: &[DiskDone]) -> bool {
     matches!(done, [.., DiskDone::Logged { state: StorageState::Good, waiting: 0, .. }])
 }
@@ -490,10 +492,11 @@ fn an_epoch_that_found_no_room_and_was_given_up_is_followed_by_the_word_that_the
     rig.ask([DiskOp::Settle]);
     rig.disk.set_capacity(None);
     let done = rig.worker.check();
-    assert!(is_room_told(&done), "the log itself never was full: {done:?}");
+    assert!(is_room_told(&done), "free space must be reported although the log itself was never full: {done:?}");
     let done = rig.worker.check();
-    assert!(done.is_empty(), "once: {done:?}");
-    // Not given up: it is written when there is room, and that is told, too.
+    assert!(done.is_empty(), "free space is reported only once: {done:?}");
+    // An epoch write that is not dropped completes when there is space again, and the free space is reported
+    // too.
     rig.disk.set_capacity(Some(rig.disk.used()));
     rig.ask([DiskOp::Accepted(8)]);
     rig.disk.set_capacity(None);
@@ -509,11 +512,11 @@ fn a_log_that_can_go_on_is_told_though_the_disk_stays_too_small_to_grow() {
     rig.disk.set_capacity(Some(rig.disk.used() + 200));
     assert!(matches!(&rig.ask(appends(epoch(1, 3..=60)))[..], [DiskDone::Logged { waiting: 1.., .. }]));
     rig.ask([DiskOp::Settle]);
-    assert!(rig.worker.check().is_empty(), "there is none");
+    assert!(rig.worker.check().is_empty(), "there is still no free space");
     rig.disk.set_capacity(Some(rig.disk.used() + 9000));
     let done = rig.worker.check();
     assert!(matches!(done[..], [DiskDone::Logged { state: StorageState::Full, waiting: 0, .. }]), "{done:?}");
-    assert!(rig.worker.check().is_empty(), "once");
+    assert!(rig.worker.check().is_empty(), "the writable log is reported only once");
     let next = rig.last().next().unwrap();
     let done = rig.ask(appends([next]));
     assert!(matches!(&done[..], [DiskDone::Logged { durable: Some(d), .. }] if *d.get() == next), "{done:?}");

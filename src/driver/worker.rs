@@ -1,9 +1,11 @@
-//! The log's side of the driver: appends what piled up, with one sync, and says what came of it.
+//! Appends batches of transactions to the log, with one sync per batch (group commit), and reports the
+//! result.
 //!
 //! # Invariants
 //!
-//! * Nothing is appended after a failure that latched.
-//! * Entries that found no room stay at the front, in order, ahead of all later ones.
+//! * Nothing is appended after a permanent failure.
+//! * Transactions that could not be written for lack of disk space stay queued in their original order, ahead
+//!   of all later ones.
 
 use super::policy::SnapshotPolicy;
 use crate::disk::{Disk, Durable};
@@ -24,39 +26,43 @@ impl LogEntry for Proposal {
     }
 }
 
-/// What an append achieved.
+/// The result of an append.
 #[derive(Debug)]
 pub struct Completion {
-    /// Proof for everything up to here, if anything new became durable.
+    /// The new last durable zxid, or `None` if no further transaction became durable.
     pub durable: Option<Durable<Zxid>>,
-    /// How the storage is now.
+    /// The state of the storage after the append.
     pub state: StorageState,
-    /// A snapshot is due; the log was rolled for it.
+    /// Whether a snapshot is due. If so, the log has already been rolled for it.
     pub snapshot_due: bool,
-    /// Entries that still wait for room.
+    /// The number of transactions that are still waiting for disk space.
     pub waiting: usize,
-    /// Transactions and bytes that were written.
+    /// The number of transactions and the number of bytes that were written.
     pub written: (u64, u64),
 }
 
-/// Owns the storage of a running server.
+/// Owns the storage of a running server, and writes its log.
 pub struct Worker<D: Disk> {
     storage: Storage<D>,
     policy: SnapshotPolicy,
+    /// The transactions that could not be written yet for lack of disk space, oldest first.
     waiting: VecDeque<Proposal>,
     failure: Option<StorageError>,
 }
 
 impl<D: Disk> Worker<D> {
-    /// Goes on with a recovered storage.
+    /// Creates a worker that appends to a recovered storage.
     pub fn new(storage: Storage<D>, policy: SnapshotPolicy) -> Worker<D> {
         Worker { storage, policy, waiting: VecDeque::new(), failure: None }
     }
 
-    /// Appends `batch` behind what still waits, and empties it.
+    /// Appends any transactions that are still waiting for disk space, followed by `batch`. `batch` is left
+    /// empty.
     pub fn append(&mut self, batch: &mut Vec<Proposal>) -> Completion {
         self.waiting.extend(batch.drain(..));
         let (mut durable, mut written, mut snapshot_due) = (None, (0, 0), false);
+        // The storage may write only a prefix of the transactions in one call, so repeat until all are
+        // written.
         while !self.waiting.is_empty() && self.failure.is_none() {
             match self.storage.append(self.waiting.make_contiguous()) {
                 Ok(done) => {
@@ -66,23 +72,28 @@ impl<D: Disk> Worker<D> {
                     written.1 += done.bytes;
                     snapshot_due |= self.policy.logged(done.count as u64, done.bytes);
                 }
+                // A full disk is temporary, so the remaining transactions stay queued. Any other error is
+                // permanent.
                 Err(e) if e.is_full() => break,
                 Err(e) => self.failure = Some(e),
             }
         }
+        // Starting a new log file for each snapshot allows old log files to be purged together with old
+        // snapshots.
         if snapshot_due {
             self.storage.roll();
         }
         Completion { durable, state: self.state(), snapshot_due, waiting: self.waiting.len(), written }
     }
 
-    /// Looks at the room left, and tries again what waits for it: called about once a second.
+    /// Checks the free disk space, and retries the transactions that are waiting for it. This is called about
+    /// once a second.
     pub fn check(&mut self) -> Completion {
         self.storage.check_space();
         self.append(&mut Vec::new())
     }
 
-    /// The log is idle, or ends: the durable marks become exact.
+    /// Durably records exactly how far the log is synced. Called when the log is idle, and at shutdown.
     pub fn settle(&mut self) {
         if self.failure.is_none()
             && let Err(e) = self.storage.settle()
@@ -91,12 +102,12 @@ impl<D: Disk> Worker<D> {
         }
     }
 
-    /// Removes snapshots and logs beyond the newest `keep` snapshots.
+    /// Removes all but the newest `keep` snapshots, and the log files that are no longer needed.
     pub fn purge(&mut self, keep: usize) -> Result<Vec<Notice>, StorageError> {
         self.storage.purge(keep)
     }
 
-    /// The error after which nothing is promised any more.
+    /// Returns the permanent failure, if there is one. After it, nothing more is reported as durable.
     pub fn failure(&self) -> Option<&StorageError> {
         self.failure.as_ref().or(self.storage.failure())
     }
@@ -109,15 +120,16 @@ impl<D: Disk> Worker<D> {
         &mut self.storage
     }
 
-    /// Do entries wait for room?
+    /// Returns whether any transactions are waiting for disk space.
     pub(super) fn is_stalled(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Gives up the entries that wait for room.
+    /// Drops the transactions that are waiting for disk space.
     pub(super) fn drop_waiting(&mut self) {
         self.waiting.clear();
-        // Without room for it the next append does it.
+        // The storage must also remove any part of them that was already written, so that it cannot reappear
+        // after a restart. If there is no space even for that, the next append does it.
         if let Err(e) = self.storage.give_up()
             && !e.is_full()
         {
@@ -125,7 +137,7 @@ impl<D: Disk> Worker<D> {
         }
     }
 
-    /// Something else than an append failed: nothing is promised any more.
+    /// Records a permanent failure of an operation other than an append. Only the first failure is kept.
     pub(super) fn fail(&mut self, e: StorageError) {
         self.failure.get_or_insert(e);
     }
@@ -135,6 +147,7 @@ impl<D: Disk> Worker<D> {
             _ if self.failure.is_some() => StorageState::Failed,
             Health::Failed => StorageState::Failed,
             Health::Full => StorageState::Full,
+            // The log is still blocked until the waiting transactions have been written.
             Health::Good if !self.waiting.is_empty() => StorageState::Full,
             Health::Good => StorageState::Good,
         }

@@ -1,27 +1,29 @@
-//! Session ids and their passwords (`SessionTrackerImpl.initializeNextSessionId`,
-//! `ZooKeeperServer.generatePasswd`).
+//! Session ids and passwords, generated as in ZooKeeper's `SessionTrackerImpl.initializeNextSessionId` and
+//! `ZooKeeperServer.generatePasswd`.
 //!
-//! # Invariants
-//!
-//! * Every member derives the same password from an id: that is what lets a session move.
+//! Every member must derive the same password from a session id, including the ZooKeeper servers of a mixed
+//! ensemble. This is what allows a client to resume its session on another member.
 
 use crate::limits::PASSWORD_LENGTH;
 use crate::types::SessionId;
 
-/// Hands out session ids: server id in the top byte, start time below, then counting.
+/// Generates session ids. The first id has the server id in the top byte and the server's start time below
+/// it. Later ids count up from there.
 #[derive(Clone, Debug)]
 pub struct IdSource {
     next: i64,
 }
 
 impl IdSource {
-    /// `start_ms` is a time that no earlier run of this server began at (wall clock of the start).
+    /// `start_ms` is the wall-clock time at which the server started. It must differ from that of every
+    /// earlier run, so that ids are not reused.
     pub fn new(server: u8, start_ms: i64) -> IdSource {
+        // The low 40 bits of the time go into bits 16 to 55, which leaves the low 16 bits for counting.
         let time = ((start_ms as u64) << 24) >> 8;
         IdSource { next: (u64::from(server) << 56 | time) as i64 }
     }
 
-    /// The next id; never 0, which means "no session".
+    /// Returns the next id. It is never 0, which means "no session".
     pub fn next_id(&mut self) -> SessionId {
         let id = self.next;
         self.next = self.next.wrapping_add(1);
@@ -29,19 +31,20 @@ impl IdSource {
     }
 }
 
-/// The password of a session: 16 bytes of `java.util.Random` seeded from the id.
+/// Returns the 16-byte password of a session, which is identical to the one that ZooKeeper generates.
 pub fn password(id: SessionId) -> [u8; PASSWORD_LENGTH] {
     const SECRET: i64 = 0xB341_5C00;
     let mut random = JavaRandom::new(id.0 ^ SECRET);
     let mut out = [0u8; PASSWORD_LENGTH];
     for chunk in out.chunks_mut(4) {
+        // `Random.nextBytes` takes the bytes of each `int` starting with the least significant one.
         let word = random.next_i32().to_le_bytes();
         chunk.copy_from_slice(&word[..chunk.len()]);
     }
     out
 }
 
-/// The 48-bit linear congruential generator that the JDK documents.
+/// The 48-bit linear congruential generator specified for `java.util.Random`.
 struct JavaRandom(u64);
 
 impl JavaRandom {

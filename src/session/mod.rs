@@ -1,10 +1,14 @@
-//! Sessions: ids and passwords, who is alive, who expires when.
+//! Client sessions: their ids and passwords, and the tracking of their timeouts.
+//!
+//! [`SessionTracker`] decides when a session expires. On a leader, [`LearnerReports`] delays the expiry if
+//! the client may be connected to a learner that has stopped reporting. [`SessionSilence`] lets a re-elected
+//! leader continue the timeouts from its previous term.
 //!
 //! # Invariants
 //!
-//! * A session expires only after its time-out has truly elapsed on the monotonic
-//!   clock since it was last heard; a pause of the server itself is not counted.
-//! * A closing session answers every check with SESSIONEXPIRED; it never revives.
+//! * A session expires only after its full timeout has elapsed, on the monotonic clock, since its client was
+//!   last heard from. A pause of the server itself does not count.
+//! * Every check of a closing session fails with SESSIONEXPIRED, and client activity does not revive it.
 
 mod id;
 mod reports;

@@ -1,51 +1,63 @@
-//! How far a leader has heard from each learner, which decides whether a session that seems silent really is.
+//! Tracks how current each learner's session reports are, so that the leader can distinguish a silent client
+//! from a silent learner.
 //!
-//! An idle client pings every third of its timeout `T`. When a learner is cut off, the leader's last news of such a client
-//! can be `T/3` old already, while the learner goes on answering the client for a moment. Expiring the session `T` after
-//! that news would be too early: its client could still trust it.
+//! Only the leader expires global sessions, and it learns of a client's activity from the learner that the
+//! client is connected to. An idle client pings every `T/3`, where `T` is its session timeout. When a learner
+//! is cut off from the leader, the leader's latest information about such a client can already be `T/3` old,
+//! and the learner keeps answering the client for a short while. Expiring the session `T` after the last
+//! reported activity would be too early, because the client could still consider its session valid.
 //!
-//! So a session expires on time only if every learner has reported on the `T/2` that followed its last sign of life. A
-//! living client cannot be quiet for that long, and in a healthy ensemble these reports have arrived long before `T` is
-//! over. Otherwise the session gets a full timeout from the last answer of the learner whose report is missing. The
-//! leader does not know for certain where a client is connected, so this applies to all sessions.
+//! A session therefore expires on time only if the reports of every learner cover the `T/2` after the
+//! session's last known activity. A live client is never silent for that long, and in a healthy ensemble
+//! these reports arrive long before `T` has passed. If a learner's report is missing, the timeout starts at
+//! that learner's last reply instead. The leader does not know for certain which member a client is connected
+//! to, so this rule applies to all global sessions.
 
 use crate::limits::LEADER_LINKS;
 use crate::types::{Instant, ServerId};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// An interruption matters for one session timeout, and every check of a session looks at all that are kept.
+/// The number of interrupted reports that are remembered. The list can be short because an interruption
+/// matters for only one session timeout, and it should be short because every expiry check scans it.
 const INTERRUPTIONS_KEPT: usize = 16;
 
-/// A learner's answer to its leader, in times of the leader's clock.
+/// What one reply from a learner shows about its sessions. Both times are on the leader's clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Report {
-    /// The learner has named every session that it heard from before this time. `None` if the learner has just joined.
+    /// The learner has reported every session that was active before this time. `None` if the learner has
+    /// just joined.
     pub complete_until: Option<Instant>,
-    /// The learner answered no later than this.
+    /// The learner sent the reply no later than this time.
     pub answered: Instant,
 }
 
-/// The latest times of each learner, including those whose link is lost.
+/// The latest report of each learner, including the learners that are no longer connected.
 #[derive(Debug, Default)]
 pub struct Reports {
     learners: BTreeMap<ServerId, Report>,
-    /// The last reports of learners that have joined again since, oldest first. A learner that has restarted never reports
-    /// what it heard just before, so its later reports do not close that gap.
+    /// The last reports that learners made before they rejoined, oldest first. A learner that has restarted
+    /// never reports the activity that it saw just before the restart, so its later reports do not fill that
+    /// gap.
     interrupted: VecDeque<Report>,
 }
 
 impl Reports {
     pub fn record(&mut self, learner: ServerId, report: Report) {
         let known = self.learners.entry(learner).or_insert(report);
+        // The learner has reported before and is now joining again, so keep its last report as the start of a
+        // gap.
         if report.complete_until.is_none() && known.complete_until.is_some() {
             if self.interrupted.len() == INTERRUPTIONS_KEPT {
                 self.interrupted.pop_front();
             }
             self.interrupted.push_back(std::mem::replace(known, report));
         }
+        // Both times only move forward, even if a reply was delayed.
         known.complete_until = known.complete_until.max(report.complete_until);
         known.answered = known.answered.max(report.answered);
+        // Disconnected learners stay in the map, so its size is limited by evicting the one that has been
+        // silent longest.
         if self.learners.len() > LEADER_LINKS
             && let Some((&oldest, _)) = self.learners.iter().min_by_key(|(_, report)| report.answered)
         {
@@ -53,16 +65,22 @@ impl Reports {
         }
     }
 
-    /// The time from which the timeout of a global session counts, if the leader last heard of it at `heard`.
+    /// Returns the time at which the timeout of a global session starts, if its last known activity was at
+    /// `heard`.
     pub fn timeout_start(&self, heard: Instant, timeout: Duration) -> Instant {
+        // A learner whose reports are complete up to this time would have seen a live client. `None` is less
+        // than any `Some`, so a learner that has just joined counts as missing.
         let proves_silence = Some(heard + timeout / 2);
         let missing = self
             .learners
             .values()
             .chain(&self.interrupted)
             .filter(|report| report.complete_until < proves_silence);
+        // A learner that was lost before `heard` has no effect, because the start is never earlier than
+        // `heard`.
         let start = missing.map(|report| report.answered).fold(heard, Instant::max);
-        // A learner that keeps joining without ever reporting must not keep sessions alive.
+        // Limit the delay to one timeout, so that a learner that keeps rejoining without ever reporting
+        // cannot keep sessions alive indefinitely.
         start.min(heard + timeout)
     }
 }
@@ -77,7 +95,7 @@ mod tests {
         Instant::from_millis(ms)
     }
 
-    /// When the timeout of a session that was heard at 10 s starts, after these reports.
+    /// Returns when the timeout starts for a session that was last active at 10 s, given these reports.
     fn start(reports: &[(i64, Option<u64>, u64)]) -> u64 {
         let mut all = Reports::default();
         for &(learner, complete_until, answered) in reports {

@@ -1,52 +1,57 @@
-//! What a leader knew of silent sessions when its role ended.
+//! Remembers how long each session had been silent when a leader's term ended.
 //!
-//! A new leader cannot know how long a session has been silent: its client was heard elsewhere, and no
-//! member tells the next leader. So every session gets a full time-out from it, as in ZooKeeper. But a leader
-//! that leads again, with no other one in between, has heard of everybody itself, and goes on from there:
-//! otherwise sessions of clients that are long gone live on with every election.
+//! A new leader normally cannot know how long a session has been silent, because the previous leader does not
+//! pass that on. It therefore gives every session a full timeout, as ZooKeeper does. However, if the same
+//! member leads two consecutive epochs, it has received all session reports itself and can continue counting.
+//! Otherwise, frequent elections would keep the sessions of long-gone clients alive.
 //!
 //! # Invariants
 //!
-//! * The time in which nobody could be heard counts for nobody: neither between the two roles, nor while a
-//!   learner that once spoke for its clients did not.
-//! * Only who was silent for so long that its client has given its server up counts as silent at all.
-//! * A timeout that was extended for a silent learner ([`super::Reports`]) stays extended.
+//! * Time during which a client's activity could not have reached the leader does not count as silence. This
+//!   includes the time between the two terms, and the time after any learner stopped reporting.
+//! * Silence is carried over only if it is so long that the client would already have given up on its server.
+//! * A timeout that was extended because a learner stopped reporting ([`super::LearnerReports`]) stays
+//!   extended.
 
 use super::Tracker;
 use crate::types::{Instant, SessionId};
 use std::time::Duration;
 
-/// The sessions of a leader whose role is over.
+/// The session state of a leader at the end of its term.
 #[derive(Debug)]
 pub struct Silence {
     epoch: u32,
     sessions: Tracker,
-    /// Until then all were heard that could speak.
+    /// Up to this time, the activity of every client would have reached the leader.
     heard_until: Instant,
 }
 
 impl Silence {
-    /// `told`: when each learner spoke for its clients last.
+    /// Captures the state at the end of `epoch`. `told` yields the time of each learner's last session
+    /// report.
     pub fn new(epoch: u32, sessions: Tracker, told: impl Iterator<Item = Instant>) -> Silence {
         let heard_until = told.fold(sessions.last_look(), Instant::min);
         Silence { epoch, sessions, heard_until }
     }
 
-    /// Is it still worth something to the leader of this epoch?
+    /// Returns whether `epoch` directly follows the epoch of this state. If there was another epoch in
+    /// between, another leader may have seen activity, and this state must not be used.
     pub fn is_before(&self, epoch: u32) -> bool {
         self.epoch.checked_add(1) == Some(epoch)
     }
 
-    /// Number of sessions that it knows.
+    /// Returns the number of sessions.
     pub fn sessions(&self) -> usize {
         self.sessions.len()
     }
 
-    /// How long the session was silent.
+    /// Returns how much of the session's timeout has already elapsed, or zero if the session gets a full
+    /// timeout.
     pub fn of(&self, id: SessionId) -> Duration {
         let Some(session) = self.sessions.get(id) else { return Duration::ZERO };
         let silent = self.heard_until.since(self.sessions.timeout_start(session));
-        // ZooKeeper's clients look for another server after two thirds of their time-out.
+        // A ZooKeeper client gives up on its server after two thirds of the session timeout. A client that
+        // has been silent for less than that may still be connected.
         let given_up = silent >= Duration::from_millis(session.timeout_ms.into()) * 2 / 3;
         if given_up { silent } else { Duration::ZERO }
     }

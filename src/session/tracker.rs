@@ -1,13 +1,21 @@
-//! Who is alive: sessions in buckets of expiry time (`SessionTrackerImpl`, `ExpiryQueue`).
+//! Tracks session timeouts and decides when sessions expire. This corresponds to ZooKeeper's
+//! `SessionTrackerImpl` and `ExpiryQueue`.
+//!
+//! Sessions are grouped into buckets by their deadline, rounded up to the next multiple of `tickTime` as in
+//! ZooKeeper. Recording activity on a session ("touching" it) is a single relaxed atomic operation, and does
+//! not move the session to another bucket. Instead, when a bucket becomes due, each of its sessions either
+//! expires or moves to the bucket of its current deadline.
+//!
+//! A new leader inherits all committed sessions, and their timeouts run from that moment. An inherited
+//! session is inserted into the tracker's tables lazily, when it is first used or when
+//! [`SessionTracker::expire`] reaches it. Taking over the sessions therefore costs no more than copying the
+//! table of timeouts.
 //!
 //! # Invariants
 //!
-//! * Touching a session is one relaxed store: buckets are corrected when they come up.
-//! * Every live session has exactly one valid bucket entry, never later than its true
-//!   deadline's bucket. Entries of closed or moved sessions are dropped when they come up.
-//! * Deadlines are rounded up to the next multiple of the tick, as in Java.
-//! * A session that a new leader inherits counts from the first moment. It is entered when it is used or when
-//!   [`Tracker::expire`] reaches it, so taking over costs no more than a copy of the table.
+//! * Every live session has exactly one valid bucket entry, and that bucket is never later than the one for
+//!   its actual deadline. The stale entries of closed or moved sessions are dropped when their bucket becomes
+//!   due.
 
 use super::{Report, Reports, Silence};
 use crate::types::{Instant, ServerId, SessionId, mutant};
@@ -17,25 +25,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The stored time-out of a session whose end has begun. It is not renewed, and expires with the next tick.
+/// The timeout stored for a session whose removal has started. Such a session cannot be renewed, and expires
+/// at the next tick. Only leaders of earlier Oxkeeper releases log this value.
 pub const EXPIRED: i32 = 0;
 
-/// A live session, shared with the connection that holds it.
+/// A live session. It is shared between the tracker and the client's connection.
 #[derive(Debug)]
 pub struct Session {
     pub id: SessionId,
     timeout_ms: AtomicU32,
     heard_ms: AtomicU64,
-    /// The bucket whose entry is valid; entries elsewhere are left over.
+    /// The bucket that contains the valid entry for this session. Entries in other buckets are stale.
     bucket_ms: AtomicU64,
     closing: AtomicBool,
-    /// Known to this server alone.
+    /// Whether this is a local session, which only this server knows about.
     local: AtomicBool,
 }
 
 impl Session {
-    /// A session that somebody else keeps the time of (the leader, for its learners): its
-    /// connection notes here when the client was heard.
+    /// Creates a session that is not in any local tracker, because the leader tracks its timeout. The
+    /// connection on a learner uses it to record when the client was last active.
     pub fn held(id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
         Arc::new(Session::new(id, timeout_ms, false, now))
     }
@@ -51,91 +60,100 @@ impl Session {
         }
     }
 
-    /// Negotiated time-out, ms.
+    /// Returns the negotiated timeout in milliseconds.
     pub fn timeout_ms(&self) -> u32 {
         self.timeout_ms.load(Ordering::Relaxed)
     }
 
-    /// The client was heard.
+    /// Records that the client was active at `now`.
     pub fn touch(&self, now: Instant) {
+        // Several threads may touch a session, and the time must never move backwards.
         self.heard_ms.fetch_max(now.millis(), Ordering::Relaxed);
     }
 
-    /// Is a close under way?
+    /// Returns whether the session is being closed.
     pub fn is_closing(&self) -> bool {
         self.closing.load(Ordering::Acquire)
     }
 
-    /// From now on every check of its own server refuses it.
+    /// Marks the session as closing. From now on, this server rejects its requests.
     pub fn set_closing(&self) {
         self.closing.store(true, Ordering::Release);
     }
 
-    /// The close was never proposed, and is about to be submitted again.
+    /// Clears the closing mark. This is used when the close request was never proposed, and is about to be
+    /// submitted again.
     pub fn cancel_closing(&self) {
         self.closing.store(false, Ordering::Release);
     }
 
-    /// Does only this server know it? Such a session has no transaction and owns no ephemerals.
+    /// Returns whether only this server knows the session. A local session has no transaction and owns no
+    /// ephemeral znodes.
     pub fn is_local(&self) -> bool {
         self.local.load(Ordering::Acquire)
     }
 
-    /// The ensemble knows it, or is about to.
+    /// Marks the session as global, because the ensemble knows about it or is about to.
     pub fn set_global(&self) {
         self.local.store(false, Ordering::Release);
     }
 
-    /// When its client was last heard, ms of the monotonic clock.
+    /// Returns when the client was last active, in milliseconds on the monotonic clock.
     pub fn heard_ms(&self) -> u64 {
         self.heard_ms.load(Ordering::Relaxed)
     }
 }
 
-/// What a tracker knows of a session at one moment.
+/// The state of a session at one point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SessionStatus {
-    /// Negotiated time-out, ms.
+    /// The negotiated timeout in milliseconds.
     pub timeout_ms: u32,
-    /// Its time-out counts from here.
+    /// The time from which the timeout runs: the client's last activity, or the end of a later pause of this
+    /// server.
     pub heard: Instant,
-    /// A close is under way.
+    /// Whether the session is being closed.
     pub is_closing: bool,
-    /// Only this server knows it.
+    /// Whether only this server knows the session.
     pub is_local: bool,
 }
 
-/// Committed sessions and their time-outs, ms.
+/// The timeout in milliseconds of each committed session, by session id.
 type Timeouts = std::collections::HashMap<i64, i32>;
 
-/// Sessions of the last leader that are not entered yet.
+/// The sessions that a new leader has inherited and has not yet inserted into the tracker's tables.
 #[derive(Debug, Default)]
 struct Inherited {
     timeouts: Timeouts,
+    /// When the sessions were inherited.
     since: Instant,
+    /// How long they had already been silent, if this member also led the previous epoch.
     silence: Option<Box<Silence>>,
 }
 
-/// Session ids by the time (ms of the monotonic clock) at which their bucket expires.
+/// Session ids, grouped by the time at which their bucket is due, in milliseconds on the monotonic clock.
 pub type ExpirySets = Vec<(u64, Vec<SessionId>)>;
 
-/// All sessions of this server.
+/// The sessions whose timeouts this server tracks.
 #[derive(Debug)]
 pub struct Tracker {
     tick_ms: u64,
     sessions: HashMap<SessionId, Arc<Session>>,
-    /// Those that no applied transaction has made global.
+    /// The local sessions. A session is removed from this set when the transaction that makes it global is
+    /// applied.
     locals: HashSet<SessionId>,
+    /// Session ids by the time at which their bucket is due, in milliseconds.
     buckets: BTreeMap<u64, Vec<SessionId>>,
     inherited: Inherited,
     reports: Reports,
-    /// The end of this server's last pause: no time-out counts from before.
+    /// The end of this server's last pause. No timeout starts earlier than this.
     resumed: Instant,
+    /// When `expire` was last called.
     last_look: Instant,
 }
 
 impl Tracker {
-    /// `tick` is tickTime: the width of a bucket.
+    /// Creates an empty tracker. `tick` is `tickTime`, which is the width of a bucket.
     pub fn new(tick: Duration, now: Instant) -> Tracker {
         let tick_ms = u64::try_from(tick.as_millis()).unwrap_or(u64::MAX).max(1);
         Tracker {
@@ -150,17 +168,21 @@ impl Tracker {
         }
     }
 
-    /// Takes over the committed sessions. Each has a full time-out from now, less what `silence` knows of it.
+    /// Takes over the committed sessions when this server becomes the leader. Each session gets a full
+    /// timeout from `now`, minus the time for which `silence` shows that it has already been silent.
     pub fn inherit(&mut self, timeouts: Timeouts, silence: Option<Silence>, now: Instant) {
         assert!(self.is_empty(), "sessions are inherited at the start of a role");
         self.sessions.reserve(timeouts.len());
+        // All sessions go into a bucket that is due immediately. `expire` then moves them to their real
+        // buckets in batches.
         if !timeouts.is_empty() {
             self.buckets.insert(now.millis(), timeouts.keys().copied().map(SessionId).collect());
         }
         self.inherited = Inherited { timeouts, since: now, silence: silence.map(Box::new) };
     }
 
-    /// Gives back the `silence` of [`Tracker::inherit`] once all sessions are entered, to be freed elsewhere.
+    /// Returns the `silence` that was passed to [`SessionTracker::inherit`], once all inherited sessions have
+    /// been inserted. It can be large, so the caller frees it outside the tracker.
     pub fn take_unused_silence(&mut self) -> Option<Silence> {
         let inherited = self.inherited.timeouts.is_empty().then(|| std::mem::take(&mut self.inherited))?;
         inherited.silence.map(|silence| *silence)
@@ -170,6 +192,7 @@ impl Tracker {
         let Inherited { timeouts, since, silence } = &self.inherited;
         let timeout_ms = u32::try_from(*timeouts.get(&id.0)?).unwrap_or(0);
         let silent = silence.as_ref().map_or(0, |silence| silence.of(id).as_millis() as u64);
+        // Backdating the last activity makes the silence from the previous term count towards the timeout.
         let heard = Instant::from_millis(since.millis().saturating_sub(silent)).max(self.resumed);
         Some(SessionStatus { timeout_ms, heard, is_closing: false, is_local: false })
     }
@@ -188,12 +211,13 @@ impl Tracker {
         session
     }
 
-    /// Tracks a session with a full time-out from now; a known one is touched instead.
+    /// Starts tracking a session, with a full timeout from `now`. If the session is already tracked, it is
+    /// touched instead.
     pub fn track(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
         self.begin(id, timeout_ms, false, now)
     }
 
-    /// [`Tracker::track`] for a session that no other server shall know.
+    /// Like [`SessionTracker::track`], for a local session.
     pub fn track_local(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
         self.locals.insert(id);
         self.begin(id, timeout_ms, true, now)
@@ -208,22 +232,23 @@ impl Tracker {
         self.enter(Session::new(id, timeout_ms, local, now))
     }
 
-    /// Tracks the session of a connection that was held through an election. The connection reports activity to this
-    /// very object, so it replaces the inherited entry.
+    /// Tracks the session of a connection that stayed open through an election. The connection records
+    /// activity on this particular `Session` object, so the object replaces the inherited entry.
     pub fn adopt(&mut self, session: &Arc<Session>, now: Instant) {
         session.touch(self.inherited_status(session.id).map_or(now, |status| status.heard));
         self.inherited.timeouts.remove(&session.id.0);
         if session.is_local() {
             self.locals.insert(session.id);
         }
-        // The bucket belongs to an earlier tracker.
+        // The stored bucket refers to a previous tracker. Reset it so that an entry is always added to this
+        // one.
         session.bucket_ms.store(0, Ordering::Relaxed);
         self.put(session, self.bucket(self.status(session)));
         self.sessions.insert(session.id, session.clone());
     }
 
-    /// Changes the time-out, as a renewal with another value does, and touches. A shorter
-    /// deadline needs an earlier bucket at once; a later one is corrected when its turn comes.
+    /// Touches a session and sets its timeout, which may differ from the previous one. Returns `None` if the
+    /// session is unknown, closing or expired.
     pub fn retime(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Option<Arc<Session>> {
         self.enter_if_inherited(id);
         let session = self
@@ -233,13 +258,15 @@ impl Tracker {
             .clone();
         let before = session.timeout_ms.swap(timeout_ms, Ordering::Relaxed);
         session.touch(now);
+        // A shorter timeout may need an earlier bucket, so the session is moved now. With a longer timeout,
+        // it is moved when its current bucket becomes due.
         if timeout_ms < before {
             self.put(&session, self.bucket(self.status(&session)));
         }
         Some(session)
     }
 
-    /// The session, closing or not.
+    /// Returns the state of a session, even if it is closing.
     pub fn get(&self, id: SessionId) -> Option<SessionStatus> {
         self.sessions.get(&id).map(|session| self.status(session)).or_else(|| self.inherited_status(id))
     }
@@ -253,20 +280,22 @@ impl Tracker {
         }
     }
 
-    /// On a leader: a learner has answered.
+    /// On a leader, records a reply from a learner.
     pub fn record_report(&mut self, learner: ServerId, report: Report) {
         self.reports.record(learner, report);
     }
 
-    /// The time from which the session's timeout counts: later than `heard` if its client may be at a silent learner.
+    /// Returns the time at which the session's timeout starts. This is later than its last known activity if
+    /// the client may be connected to a learner that has stopped reporting.
     pub(super) fn timeout_start(&self, session: SessionStatus) -> Instant {
+        // The client of a local session can only be connected to this server, so the learners do not matter.
         if session.is_local || mutant::on("silent-learner-unawaited") {
             return session.heard;
         }
         self.reports.timeout_start(session.heard, Duration::from_millis(session.timeout_ms.into()))
     }
 
-    /// Marks the session: from now on every check refuses it.
+    /// Marks a session as closing. From now on, every check of the session fails.
     pub fn set_closing(&mut self, id: SessionId) {
         self.enter_if_inherited(id);
         if let Some(s) = self.sessions.get(&id) {
@@ -274,14 +303,15 @@ impl Tracker {
         }
     }
 
-    /// The close is committed, or somebody else keeps its time from now on.
+    /// Stops tracking a session, because its close was committed or because another server now tracks its
+    /// timeout.
     pub fn remove(&mut self, id: SessionId) -> Option<Arc<Session>> {
         self.enter_if_inherited(id);
         self.locals.remove(&id);
         self.sessions.remove(&id)
     }
 
-    /// The transaction that makes a session global is applied.
+    /// Called when the transaction that makes a session global is applied.
     pub fn set_global(&mut self, id: SessionId) {
         self.locals.remove(&id);
         if let Some(session) = self.sessions.get(&id) {
@@ -289,48 +319,55 @@ impl Tracker {
         }
     }
 
-    /// Sessions that only this server knows.
+    /// Returns the number of local sessions.
     pub fn locals(&self) -> usize {
         self.locals.len()
     }
 
-    /// Number of sessions.
+    /// Returns the number of sessions, including the inherited ones.
     pub fn len(&self) -> usize {
         self.sessions.len() + self.inherited.timeouts.len()
     }
 
-    /// Is there none?
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// When to look again: the next bucket, and at least once a tick so that a pause is noticed.
+    /// Returns when [`SessionTracker::expire`] must be called next. This is when the next bucket is due, but
+    /// at most one tick after the last call, so that a pause of the server can be detected.
     pub fn next_look(&self) -> Instant {
         let tick = self.last_look.millis().saturating_add(self.tick_ms);
         let bucket = self.buckets.keys().next().copied().unwrap_or(u64::MAX);
         Instant::from_millis(tick.min(bucket.max(self.last_look.millis())))
     }
 
-    /// When it was looked for silent sessions last: a server that stands still does not look.
+    /// Returns when [`SessionTracker::expire`] was last called. The server is known to have been running at
+    /// that time.
     pub fn last_look(&self) -> Instant {
         self.last_look
     }
 
-    /// When a look is due although nobody may expire yet.
+    /// Returns one tick after the last call of [`SessionTracker::expire`]. Even a caller that cannot close
+    /// any sessions must call it again by then, or the delay may be mistaken for a pause.
     pub fn next_tick(&self) -> Instant {
         Instant::from_millis(self.last_look.millis().saturating_add(self.tick_ms))
     }
 
-    /// Marks as closing and returns the sessions whose time is over, of the next `limit` whose turn it
-    /// is; the rest is due at once. If this call comes more than a tick late, the server itself was away:
-    /// everybody gets the lost time back.
+    /// Marks the sessions whose timeout has elapsed as closing, and returns them.
+    ///
+    /// At most `limit` bucket entries are examined. If more are due, the next call is due immediately.
+    ///
+    /// If this call is more than a tick late, the server itself must have been paused, and could not receive
+    /// anything from its clients. No session expires in that case, and every timeout starts again from `now`.
     pub fn expire(&mut self, now: Instant, limit: usize) -> Vec<SessionId> {
-        // What the last portion left over may wait for its turn as long as anything else.
+        // If the previous call left due entries behind because of `limit`, the next call was due immediately.
+        // That must not make this call look late, so the delay is measured from the regular tick instead.
         let first = self.buckets.keys().next().copied().unwrap_or(u64::MAX);
         let due = if first <= self.last_look.millis() { self.next_tick() } else { self.next_look() };
         let late = now.millis().saturating_sub(due.millis());
         self.last_look = now;
         if late > self.tick_ms && !mutant::on("pause-expires") {
+            // Setting `resumed` restarts all timeouts at once, without visiting the sessions (see `status`).
             self.resumed = now;
             return Vec::new();
         }
@@ -340,7 +377,8 @@ impl Tracker {
             && *entry.key() <= now.millis()
         {
             let (at, ids) = (*entry.key(), entry.get_mut());
-            // Same inputs, same outputs: not the order of a hash table. The least stands last.
+            // Sort so that the result is deterministic, and does not depend on the iteration order of a hash
+            // table. The order is descending because entries are taken from the end.
             ids.sort_unstable_by(|a, b| b.cmp(a));
             let portion = ids.split_off(ids.len().saturating_sub(left));
             if ids.is_empty() {
@@ -354,16 +392,22 @@ impl Tracker {
         gone
     }
 
+    /// Handles the entry for `id` in the due bucket `entry_of`. The session is either added to `gone` or
+    /// moved to a later bucket.
     fn expire_one(&mut self, id: SessionId, entry_of: u64, now: Instant, gone: &mut Vec<SessionId>) {
         self.enter_if_inherited(id);
         let Some(session) = self.sessions.get(&id) else { return };
+        // The entry is stale, because the session has since been moved to another bucket.
         if session.bucket_ms.load(Ordering::Relaxed) != entry_of {
             return;
         }
         let status = self.status(session);
+        // Touching a session does not move it, so its deadline may now be later than this bucket.
         let mut bucket = self.bucket(status);
         if bucket <= now.millis() {
-            // The missing report may arrive at any time, so a session that waits for one is examined every tick.
+            // The timeout has elapsed since the last known activity, but it may be extended because a
+            // learner's report is missing. That report can arrive at any time and end the extension, so the
+            // session is checked again at every tick.
             let extended = self.bucket(SessionStatus { heard: self.timeout_start(status), ..status });
             bucket = extended.min((now.millis() / self.tick_ms + 1) * self.tick_ms);
         }
@@ -371,17 +415,20 @@ impl Tracker {
             let session = session.clone();
             self.put(&session, bucket);
         } else if !session.closing.swap(true, Ordering::AcqRel) {
+            // A session that was already closing is not reported again.
             gone.push(id);
         }
     }
 
     fn put(&mut self, session: &Session, bucket: u64) {
+        // The old entry stays where it is, and is recognized as stale when its bucket becomes due.
         if session.bucket_ms.swap(bucket, Ordering::Relaxed) != bucket {
             self.buckets.entry(bucket).or_default().push(session.id);
         }
     }
 
-    /// The buckets as the `dump` word shows them.
+    /// Returns the buckets as the `dump` command shows them. Each session is listed under its current
+    /// deadline.
     pub fn expiry_sets(&self) -> ExpirySets {
         let mut sets: BTreeMap<u64, Vec<SessionId>> = BTreeMap::new();
         let entered = self.sessions.values().map(|session| (session.id, self.status(session)));
@@ -398,6 +445,8 @@ impl Tracker {
             .collect()
     }
 
+    /// Returns the bucket for the session's deadline, which is the first multiple of the tick after that
+    /// deadline.
     fn bucket(&self, session: SessionStatus) -> u64 {
         let deadline_ms = session.heard.millis().saturating_add(session.timeout_ms.into());
         (deadline_ms / self.tick_ms + 1).saturating_mul(self.tick_ms)
@@ -419,7 +468,8 @@ mod tests {
         Tracker::new(Duration::from_millis(TICK), at(0))
     }
 
-    /// Runs the clock as the core does: it looks whenever it is asked to.
+    /// Advances the clock to `end` as the core loop does, calling `expire` whenever it is due. Returns each
+    /// expired session with its time of expiry.
     fn run_to(t: &mut Tracker, end: u64) -> Vec<(u64, SessionId)> {
         let mut out = Vec::new();
         loop {
@@ -485,7 +535,7 @@ mod tests {
         assert!(t.retime(SessionId(1), 4000, at(60_000)).is_none(), "a closing session never revives");
     }
 
-    /// A session that was last heard at 0, and a learner that last answered at 2 s.
+    /// Returns a tracker with a session that was last active at 0, and a learner that last replied at 2 s.
     fn with_a_silent_learner() -> Tracker {
         let mut t = tracker();
         t.track(SessionId(1), 6000, at(0));

@@ -9,7 +9,8 @@ use crate::zab::{ElectionConfig, Membership, Promises, Proposal};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The settings of a member. They never change while it runs; a reconfiguration changes its [`Membership`] instead.
+/// The settings of a member. They never change while it runs. A reconfiguration changes its [`Membership`]
+/// instead.
 #[derive(Clone, Debug)]
 pub struct MemberConfig {
     /// This member's id, from `myid`.
@@ -18,7 +19,7 @@ pub struct MemberConfig {
     pub ensemble: Ensemble,
     /// A configuration that had been proposed, and may have been committed, when the server last stopped.
     pub last_seen: Option<Ensemble>,
-    /// `secondSite.servers`; empty without a second site.
+    /// `secondSite.servers`: the ids of the members in the second site. Empty if there is no second site.
     pub second_site: BTreeSet<u64>,
     pub replica: ReplicaConfig,
     /// `tickTime`.
@@ -27,29 +28,31 @@ pub struct MemberConfig {
     pub init_limit: u32,
     /// `syncLimit`, in ticks.
     pub sync_limit: u32,
-    /// The longest time between two rounds of this member's pings while it leads.
+    /// The maximum interval between two rounds of pings while this member is the leader.
     pub ping_interval: Duration,
-    /// `peerSilenceMs`. With `None`, silence is left to `syncLimit`, and a leader with a stalled disk does not give way.
+    /// `peerSilenceMs`: how long a peer may stay silent before it is considered lost. If this is `None`, only
+    /// `syncLimit` applies, and a leader does not step down merely because its disk is stalled.
     pub silence: Option<Duration>,
-    /// After how long without an answer the disk counts as stalled.
+    /// How long the disk may go without completing a pending operation before it is considered stalled.
     pub disk_patience: Duration,
-    /// The memory of transactions waiting for a stalled disk at which the member ends its role.
+    /// The member ends its role if the transactions queued for a stalled disk use more than this many bytes.
     pub stalled_backlog: usize,
-    /// `connectToLearnerMasterLimit`, in ticks. If it is 0, `initLimit` is used.
+    /// `connectToLearnerMasterLimit`: how many ticks a learner may take to connect. If it is 0, `initLimit`
+    /// is used.
     pub connect_limit: u32,
     /// How long an election waits for a better vote once a quorum agrees (200 ms in ZooKeeper).
     pub finalize_wait: Duration,
-    /// `fastleader.minNotificationInterval`.
+    /// `fastleader.minNotificationInterval`: the initial interval at which an election resends its vote.
     pub min_notification: Duration,
-    /// `fastleader.maxNotificationInterval`.
+    /// `fastleader.maxNotificationInterval`: the limit up to which the resend interval doubles.
     pub max_notification: Duration,
-    /// `leaderConnectDelayDuringRetryMs`.
+    /// `leaderConnectDelayDuringRetryMs`: the maximum delay between two attempts to connect to the leader.
     pub dial_retry: Duration,
-    /// `commitLogCount`.
+    /// `commitLogCount`: how many recent transactions are kept in memory for synchronizing learners.
     pub window: usize,
     /// `snapshotSizeFactor`. If it is negative, learners are never synchronized from the log on disk.
     pub snapshot_size_factor: f64,
-    /// `forceSnapshotSync`.
+    /// `forceSnapshotSync`: always synchronize learners with a snapshot.
     pub force_snapshot: bool,
     /// `leader.maxConcurrentSnapSyncs`.
     pub max_snap_syncs: usize,
@@ -57,36 +60,40 @@ pub struct MemberConfig {
     pub max_diff_syncs: usize,
     /// Limits on how far a learner may lag.
     pub pace: Pace,
-    /// `leaderServes`.
+    /// `leaderServes`: whether the leader accepts client connections.
     pub leader_serves: bool,
-    /// `leader.maxTimeToWaitForEpoch`.
+    /// `leader.maxTimeToWaitForEpoch`: once a new leader has waited this long for a quorum to connect, it
+    /// steps down if a member that voted for it starts another election.
     pub disloyal_after: Option<Duration>,
-    /// `observerMasterPort` is set: followers relay to observers, and observers connect to followers.
+    /// Whether `observerMasterPort` is set. If so, observers connect to followers, which relay the leader's
+    /// transactions to them.
     pub relays: bool,
-    /// `observer.reconnectDelayMs`: the longest random pause of an observer before it connects.
+    /// `observer.reconnectDelayMs`: the maximum random delay before an observer connects.
     pub reconnect_delay: Duration,
-    /// `observer.election.DelayMs`: the longest random pause of an observer before its next election.
+    /// `observer.election.DelayMs`: the maximum random delay before an observer starts its next election.
     pub observer_delay: Duration,
-    /// `peerType=observer`. It counts only if the configuration does not list this member.
+    /// `peerType=observer`. This applies only if the configuration does not list this member.
     pub observer: bool,
     /// `multiAddress.enabled`.
     pub multi_address: bool,
-    /// `standaloneEnabled`: a reconfiguration must leave at least two voters.
+    /// `standaloneEnabled`. If it is set, a reconfiguration must leave at least two voters.
     pub standalone_enabled: bool,
-    /// `selfRepair`: an empty member asks the other voters for their data before it votes.
+    /// `selfRepair`. If it is set, an empty member finds out whether the other voters have data before it
+    /// votes.
     pub self_repair: bool,
-    /// `emptyMemberWait`: how long an empty member waits for silent voters before it starts a new ensemble.
+    /// `emptyMemberWait`: how long an empty member waits for unresponsive voters before it votes for a new
+    /// ensemble.
     pub empty_wait: Duration,
     /// Whether the highest committed zxid is recorded on disk, so that it is still known after a restart.
     pub record_commits: bool,
-    /// `electionHoldMs`: the longest time for which connections stay open without a leader.
+    /// `electionHoldMs`: the maximum time for which client connections stay open while there is no leader.
     pub hold: Duration,
-    /// Entropy from the I/O layer, for random pauses.
+    /// The seed for random delays and shuffles, supplied by the I/O layer.
     pub seed: u64,
 }
 
 impl MemberConfig {
-    /// Settings with ZooKeeper's defaults.
+    /// Returns the default settings. Those that also exist in ZooKeeper have ZooKeeper's defaults.
     pub fn new(me: ServerId, ensemble: Ensemble, replica: ReplicaConfig, seed: u64) -> MemberConfig {
         MemberConfig {
             me,
@@ -149,27 +156,28 @@ impl MemberConfig {
 /// The condition in which recovery found a member's files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Integrity {
-    /// Nothing suggests a loss. The database may be empty.
+    /// There is no sign of data loss. The database may be empty.
     Intact,
-    /// The end of the log was cut off, and may have been acknowledged.
+    /// Recovery cut off the end of the log, and this member may already have acknowledged the removed
+    /// records.
     Doubtful,
-    /// There is no database, and an empty one must not be created.
+    /// There is no database, and the member must not create an empty one.
     Missing,
-    /// The files cannot be used, and are still in place.
+    /// The files are unusable. They have not been moved aside yet.
     Damaged,
 }
 
-/// What recovery found.
+/// The state that recovery read from disk, from which a member starts.
 #[derive(Debug)]
 pub struct MemberStart {
     /// The tree and the sessions, with exactly the transactions that are durable in the log.
     pub recovered: Recovered,
-    /// Decides whether the member may vote.
+    /// The condition of the files, which determines whether the member may vote.
     pub integrity: Integrity,
-    /// The log is known to be committed at least up to here.
+    /// The log is known to be committed at least up to this zxid.
     pub committed: Zxid,
-    /// The epochs, and the end of the log.
+    /// The durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
     pub promises: Promises,
-    /// The last transactions of the log, oldest first; at most `commitLogCount` of them.
+    /// The last transactions of the log, oldest first. There are at most `commitLogCount` of them.
     pub window: Vec<Proposal>,
 }

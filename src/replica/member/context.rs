@@ -1,4 +1,7 @@
-//! The parts of a member that outlive a phase, and the changes of configuration that several of them must see together.
+//! The state of a member that outlives a phase.
+//!
+//! Configuration changes are also applied here, because they must update the membership, the election and the
+//! tree together.
 
 use super::config::MemberConfig;
 use super::io::{MemberOutput, RoleChange};
@@ -14,40 +17,44 @@ use crate::types::{ServerId, ServerRole, Zxid, mutant};
 use crate::zab::{Election, Membership, Promises};
 use std::fmt::Display;
 
-/// Lent to the current phase with every call. The fields are visible so that a phase can borrow several parts at once;
-/// each part keeps its own state private. State that only one phase uses does not belong here.
+/// The state that all phases share. The member passes it to the current phase with every call.
+///
+/// The fields are public so that a phase can borrow several of them at once. State that only one phase uses
+/// does not belong here.
 #[derive(Debug)]
 pub(super) struct Context {
     pub config: MemberConfig,
     pub node: Node,
-    /// The epochs and the end of the log, as far as the disk has confirmed them.
+    /// `acceptedEpoch`, `currentEpoch` and the last logged zxid, as last confirmed durable by the disk.
     pub promises: Promises,
     pub membership: Membership,
     pub second_site: SecondSite,
-    /// Needed in every phase, because a member with a role answers those that are looking for a leader.
+    /// The election is needed in every phase, because a member that has a role still answers the
+    /// notifications of LOOKING members.
     pub election: Election,
-    /// Whether the data on disk may count in an election.
+    /// Determines whether the data on disk may count in an election.
     pub history: History,
-    /// The part of that data which no leader may remove.
+    /// Tracks the committed part of the log, which no leader may remove.
     pub committed: Committed,
     pub transfer: TransferRequest,
     pub random: Random,
     pub outbox: Outbox,
 }
 
-/// What a committed configuration means for this member.
+/// The effect that a committed configuration has on this member.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Activation {
-    /// The member did not have this configuration yet.
+    /// Whether the configuration differs from the one that was active before.
     pub is_new: bool,
-    /// The leader changes, or this member changes between voter and observer.
+    /// Whether the current role must end, because the leader changes or this member switches between voter
+    /// and observer.
     pub ends_role: bool,
-    /// The role to take next, without an election.
+    /// The role that this member takes next, without an election.
     pub designated: Option<Appointment>,
 }
 
 impl Context {
-    /// Reports that the member has no leader and serves no clients.
+    /// Reports to the I/O layer that the member has no leader and serves no clients.
     pub fn report_no_leader(&mut self, role: ServerRole, why: impl Display) {
         let epoch = *self.promises.current.get();
         self.report(RoleChange { role, leader: None, epoch, serving: false, why: why.to_string() });
@@ -57,20 +64,22 @@ impl Context {
         self.outbox.push(MemberOutput::Role(change));
     }
 
-    /// A leader has proposed this configuration. Returns whether it is new to this member.
+    /// Records a configuration that a leader has proposed. Returns whether it is new to this member.
     pub fn propose_config(&mut self, ensemble: &Ensemble) -> bool {
         let is_new = self.membership.seen(ensemble);
         if is_new {
-            // The proposal may be committed without this member hearing of it, so from now on an election needs a quorum
-            // of both configurations. The I/O layer stores the proposal before it carries out any later output.
+            // The proposal may be committed without this member learning of it, so from now on an election
+            // needs a quorum of both the old and the new configuration.
             self.election.set_quorums(self.membership.quorums());
+            // The I/O layer stores the configuration before it executes any later output. It is therefore on
+            // disk before this member acknowledges the proposal.
             self.outbox.push(MemberOutput::NewConfig { ensemble: ensemble.clone(), active: false });
         }
         is_new
     }
 
-    /// This configuration is committed. `leader` is the current leader, and `designated` the one that it names as the
-    /// leader of the new configuration.
+    /// Activates a committed configuration. `leader` is the current leader, and `designated` is the member
+    /// that it has chosen to lead the new configuration.
     pub fn activate_config(
         &mut self,
         ensemble: &Ensemble,
@@ -79,8 +88,10 @@ impl Context {
     ) -> Activation {
         let activated = self.membership.activate(ensemble, leader, designated, self.node.committed());
         if activated.changed {
-            // A joiner that listed itself as an observer is missing from the ensemble's configuration. It must now
-            // follow without a vote, because a reconfiguration can only count on members that acknowledge proposals.
+            // A joining member may list itself as an observer in its own file while the ensemble's
+            // configuration does not list it at all. It must then become a non-voting follower. Observers do
+            // not acknowledge proposals, and the reconfiguration that adds this member may need its
+            // acknowledgement.
             if !mutant::on("joiner-keeps-observing") {
                 self.election.set_observer(self.membership.observes());
             }
@@ -93,7 +104,8 @@ impl Context {
         }
     }
 
-    /// Gives the votes to the members of the active site. Does nothing without a second site.
+    /// Switches to the configuration in which the members of the active site are the voters. Does nothing if
+    /// there is no second site.
     pub fn activate_site(&mut self) {
         let Some(sites) = self.second_site.get() else { return };
         let ensemble = sites.active().ensemble().clone();
@@ -107,8 +119,8 @@ impl Context {
         self.update_config_znode();
     }
 
-    /// Writes the active configuration to `/zookeeper/config`, unless the log has put a newer one there. No transaction
-    /// carries the initial configuration, so every member does this for itself.
+    /// Writes the active configuration to `/zookeeper/config`, unless a logged transaction has already put a
+    /// newer one there. No transaction contains the initial configuration, so every member writes it locally.
     pub fn update_config_znode(&mut self) {
         let active = self.membership.active();
         self.node.install_config(active.text(), Zxid(active.version()));

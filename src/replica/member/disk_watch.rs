@@ -1,8 +1,8 @@
-//! Noticing that the disk has stopped answering.
+//! Detects a disk that has stopped completing operations.
 //!
-//! The disk answers operations in order, so it is stalled when the oldest unanswered operation is one that should be
-//! quick and nothing at all has been answered for a while. Loading or copying a database may take minutes on a healthy
-//! disk, and is never judged.
+//! The disk completes operations in order. It is considered stalled when the oldest pending operation should
+//! be quick, yet no operation has completed for the length of the stall timeout. Loading or copying a
+//! database can take minutes on a healthy disk, so the timer does not run during those operations.
 
 use crate::replica::{DiskDone, DiskOp};
 use crate::types::{Instant, Zxid};
@@ -10,34 +10,38 @@ use crate::zab::SilenceTimer;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// An estimate of the memory that a waiting transaction takes in addition to its bytes.
+/// The estimated memory overhead of a queued transaction, in bytes, in addition to its encoded size.
 const APPEND_OVERHEAD: usize = 256;
 
+/// A disk operation that has been submitted and has not completed yet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Pending {
     Append {
         zxid: Zxid,
         bytes: usize,
     },
+    /// A write of `acceptedEpoch` or `currentEpoch`.
     Epoch,
     Settle,
     /// An operation whose duration depends on the size of the database.
     Long,
 }
 
+/// Tracks the pending disk operations, and how long the disk has made no progress on them.
 #[derive(Debug)]
 pub(super) struct DiskWatch {
     patience: Duration,
-    /// The unanswered operations, oldest first.
+    /// The pending operations, oldest first.
     pending: VecDeque<Pending>,
-    /// The memory that the pending appends take.
+    /// The memory used by the pending appends, in bytes.
     backlog: usize,
-    /// Counts from the last answer, or from the moment at which an idle disk was given work.
+    /// Measures the time since the last completion, or since the disk was given work after being idle.
     timer: SilenceTimer,
-    /// The time of the member's current step.
+    /// The current time, as last passed to `set_time`.
     now: Instant,
     was_last_write_slow: bool,
-    /// A failed disk answers nothing any more, and has said so.
+    /// Whether the disk has reported a failure. A failed disk completes no further operations, so none are
+    /// tracked.
     has_failed: bool,
 }
 
@@ -54,7 +58,7 @@ impl DiskWatch {
         }
     }
 
-    /// Sets the time at which the next operations are submitted.
+    /// Sets the time at which subsequent operations are considered to be submitted.
     pub fn set_time(&mut self, now: Instant) {
         self.now = now;
     }
@@ -76,9 +80,11 @@ impl DiskWatch {
             | DiskOp::CopyIfPossible(_)
             | DiskOp::KeepTail(_)
             | DiskOp::Keep(_) => Pending::Long,
-            // The first is never answered, and the second is carried out by another thread.
+            // `Committed` has no completion, and `Find` runs on another thread, so neither shows whether the
+            // disk queue is making progress.
             DiskOp::Committed(_) | DiskOp::Find { .. } => return,
         };
+        // The time during which the disk was idle must not count towards a stall.
         if self.pending.is_empty() {
             self.timer = SilenceTimer::new(self.now);
         }
@@ -86,6 +92,8 @@ impl DiskWatch {
     }
 
     pub fn answered(&mut self, done: &DiskDone, now: Instant) {
+        // This must be evaluated before the timer is reset below. Only writes that were synced say something
+        // about the speed of the disk.
         if matches!(
             done,
             DiskDone::Accepted(_) | DiskDone::Current(_) | DiskDone::Logged { durable: Some(_), .. }
@@ -93,15 +101,18 @@ impl DiskWatch {
             self.was_last_write_slow = self.is_stalled();
         }
         match done {
+            // A log search runs on another thread, so its completion must not reset the timer.
             DiskDone::Found { .. } => return,
             DiskDone::Logged { durable, .. } => {
+                // One group commit completes every append up to the durable zxid.
                 let upto = durable.map(|durable| *durable.get());
                 let is_logged =
                     |op: &&Pending| matches!(op, Pending::Append { zxid, .. } if Some(*zxid) <= upto);
                 self.remove(self.pending.iter().take_while(is_logged).count());
             }
             DiskDone::Accepted(_) | DiskDone::Current(_) => self.remove_through(Pending::Epoch),
-            // This also removes the operations that were given up for lack of room.
+            // `Settle` makes the disk drop earlier operations that were waiting for disk space, so they are
+            // removed too.
             DiskDone::Settled { .. } => self.remove_through(Pending::Settle),
             DiskDone::Reloaded { .. }
             | DiskDone::NotTruncated(_)
@@ -120,6 +131,7 @@ impl DiskWatch {
         self.timer = SilenceTimer::new(now);
     }
 
+    /// Removes the oldest pending operation of the given kind, and all operations before it.
     fn remove_through(&mut self, answered: Pending) {
         self.remove(self.pending.iter().position(|op| *op == answered).map_or(0, |at| at + 1));
     }
@@ -132,6 +144,8 @@ impl DiskWatch {
         }
     }
 
+    /// Returns when `timeout` must be called next, or `None` if the disk is idle or busy with a long
+    /// operation.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.pending.front().filter(|op| **op != Pending::Long).map(|_| self.timer.due(self.patience))
     }
@@ -146,17 +160,18 @@ impl DiskWatch {
         self.has_stalled_for(1)
     }
 
-    /// Whether the disk has answered nothing for `times` the patience.
+    /// Returns whether the disk has made no progress for `times` times the stall timeout.
     pub fn has_stalled_for(&self, times: u32) -> bool {
         self.timer.has_lasted(times)
     }
 
-    /// Whether the last write that was completed had stalled. The disk is then known to be slow, and not frozen.
+    /// Returns whether the most recent write completed only after the disk was considered stalled. If so, the
+    /// disk is slow rather than frozen.
     pub fn was_last_write_slow(&self) -> bool {
         self.was_last_write_slow
     }
 
-    /// The memory that the transactions take which wait for the disk.
+    /// Returns the memory used by the transactions that are waiting for the disk, in bytes.
     pub fn backlog(&self) -> usize {
         self.backlog
     }
@@ -192,7 +207,7 @@ mod tests {
         }
     }
 
-    /// Fires the timeouts up to `ms`, and returns that time.
+    /// Fires all timeouts that are due up to `ms`, and returns that time.
     fn run_until(watch: &mut DiskWatch, ms: u64) -> Instant {
         let end = Instant::from_millis(ms);
         while let Some(due) = watch.poll_timeout().filter(|due| *due <= end) {

@@ -1,7 +1,7 @@
-//! The inputs and outputs of a member: its interface to the server and to the simulator.
+//! The inputs and outputs of a member, which are its interface to the server and to the simulator.
 //!
-//! A *link* is a connection between a leader and a learner, or between a relaying follower and an observer. Election
-//! connections are separate, and are addressed by server id.
+//! A *link* is a connection between a leader and a learner, or between a relaying follower and an observer.
+//! Election connections are separate from links, and are addressed by server id.
 
 use super::last_copy::Warning;
 use super::links::OpenSnapshot;
@@ -17,31 +17,33 @@ use bytes::Bytes;
 pub enum MemberInput {
     /// An event on a client connection.
     Client(Input),
-    /// A vote, received over an election connection. `from` is the id that the connection was established with.
+    /// A vote that arrived on an election connection. `from` is the server id given when the connection was
+    /// established.
     Notification { from: ServerId, note: Notification },
-    /// The state of a member of either site, received over an election connection.
+    /// The state of a member of either site, which arrived on an election connection.
     Heartbeat { from: ServerId, heartbeat: Heartbeat },
-    /// The election connection to this member was lost, or could not be made.
+    /// The election connection to the given member was lost, or could not be established.
     PeerLost(ServerId),
-    /// The link that [`MemberOutput::Dial`] asked for is established.
+    /// The link requested by [`MemberOutput::Dial`] is established.
     LinkUp { link: LinkId },
     /// A learner connected to the quorum port or to `observerMasterPort`.
     LinkAccepted {
-        /// An even number, chosen by the I/O layer. The member uses odd numbers for the links that it dials.
+        /// An even number, chosen by the I/O layer. The member uses odd numbers for outgoing links.
         link: LinkId,
-        /// The remote address, for the log.
+        /// The remote address, for log messages.
         from: String,
     },
-    /// A link was lost, or could not be made.
+    /// A link was lost, or could not be established.
     LinkDown { link: LinkId, why: String },
     /// A packet arrived.
     Packet { link: LinkId, packet: Packet },
-    /// Bytes of a snapshot or of the log were sent or received. This must be reported at least once per tick during a
-    /// transfer, so that a long transfer is not mistaken for a silent peer.
+    /// Part of a snapshot or of a log range was sent or received. The I/O layer must report this at least
+    /// once per tick during a transfer, so that a long transfer is not mistaken for an unresponsive peer.
     Progress { link: LinkId },
     /// A [`LinkItem::Log`] or [`LinkItem::Snapshot`] has been sent completely.
     Sent { link: LinkId },
-    /// The snapshot that a SNAP packet announced is complete and staged on disk. Later packets must follow this input.
+    /// The snapshot announced by a SNAP packet has been received completely and is staged on disk. The I/O
+    /// layer must deliver this input before any packet that followed the snapshot.
     SnapshotReceived {
         link: LinkId,
         /// The zxid of the SNAP packet.
@@ -49,80 +51,84 @@ pub enum MemberInput {
     },
     /// A disk operation has completed.
     Disk(DiskDone),
-    /// Transfer the leadership to this member, or with `None` to the follower that has acknowledged the most.
+    /// A request to transfer the leadership to the member `to`. With `None`, the leader picks the most
+    /// up-to-date follower.
     Transfer { to: Option<ServerId> },
-    /// Make this member's site the active one.
+    /// A request to make this member's site the active one.
     Promote(Promotion),
-    /// The server is shutting down. A leader first transfers the leadership. The member takes no role afterwards.
+    /// The server is shutting down. A leader first transfers the leadership. The member takes no new role
+    /// afterwards.
     Stop,
 }
 
-/// An action that a member asks of the I/O layer. Outputs for one link must be carried out in order.
+/// An action that a member requests from the I/O layer. The outputs for one link must be executed in order.
 #[derive(Debug)]
 pub enum MemberOutput {
     /// Send a vote over the election connection.
     Notify { to: ServerId, note: Notification },
     /// Send a heartbeat over the election connection.
     Heartbeat { to: ServerId, heartbeat: Heartbeat },
-    /// Open a link to the leader, or to a follower that relays.
+    /// Open a link to the leader, or to a relaying follower.
     Dial {
         link: LinkId,
         to: ServerId,
-        /// Connect to `observerMasterPort` instead of the quorum port.
+        /// Whether to connect to `observerMasterPort` instead of the quorum port.
         relay: bool,
     },
-    /// Send something over a link.
+    /// Send an item over a link.
     Send { link: LinkId, item: LinkItem },
-    /// Close a link after everything queued for it has been sent. No [`MemberInput::LinkDown`] is expected.
+    /// Close a link after everything queued for it has been sent. The member does not expect a
+    /// [`MemberInput::LinkDown`] for it.
     Hangup {
         link: LinkId,
-        /// The reason, for the log.
+        /// The reason, for log messages.
         why: String,
     },
     /// Add an operation to the disk's queue.
     Disk(DiskOp),
     /// The role has changed.
     Role(RoleChange),
-    /// Log something that needs the operator's attention.
+    /// Log a warning that needs the operator's attention.
     Warning(Warning),
-    /// Store a configuration, before any later output is carried out.
+    /// Store a configuration. This must be finished before any later output is executed.
     NewConfig {
         ensemble: Ensemble,
         /// Whether the configuration is committed. Otherwise it is only proposed.
         active: bool,
     },
-    /// The answer to [`MemberInput::Transfer`] or [`MemberInput::Stop`].
+    /// The result of [`MemberInput::Transfer`] or [`MemberInput::Stop`].
     Transferred(Result<(), String>),
-    /// The answer to [`MemberInput::Promote`].
+    /// The result of [`MemberInput::Promote`].
     Promoted(PromotionReport),
 }
 
-/// What is sent over a link.
+/// The data that is sent over a link.
 #[derive(Debug)]
 pub enum LinkItem {
     /// One or more encoded packets.
     Bytes(Bytes),
     /// A PROPOSAL and a COMMIT packet for each transaction in a range of the local log.
     Log {
-        /// The last transaction that the learner has already.
+        /// The last transaction that the learner already has.
         after: Zxid,
-        /// The last transaction to send. It is durable here.
+        /// The last transaction to send. It is durable in the local log.
         upto: Zxid,
     },
-    /// The body of a snapshot and its signature. The SNAP packet has been sent already.
+    /// The body of a snapshot, followed by its signature. The SNAP packet has already been sent.
     Snapshot(OpenSnapshot),
 }
 
-/// The member has a new role, or has begun to serve clients in its role. It serves only as its latest report says.
+/// Reports that the member has a new role, or has started to serve clients in its current role. The I/O layer
+/// admits clients only while the latest report has `serving` set.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RoleChange {
     pub role: ServerRole,
-    /// The leader that this member follows, or the member itself.
+    /// The leader that this member follows, or its own id if it is the leader.
     pub leader: Option<ServerId>,
-    /// The leader's epoch once it is known; otherwise `currentEpoch`.
+    /// The leader's epoch, or `currentEpoch` while the leader's epoch is not known yet.
     pub epoch: u32,
-    /// Whether clients are served. Without a leader that is so only in read-only mode.
+    /// Whether the member serves clients. Without a leader, this is true only in read-only mode.
     pub serving: bool,
-    /// The reason, for the log.
+    /// The reason, for log messages.
     pub why: String,
 }

@@ -1,10 +1,12 @@
-//! One member of an ensemble, as a state machine without I/O.
+//! One member of an ensemble, implemented as a state machine without I/O.
 //!
-//! A [`Member`] connects the ZAB protocol ([`crate::zab`]) to the replicated tree ([`Node`](super::Node)) and to the
-//! disk. The I/O layer, which is the server or the simulator, passes in messages, completed disk operations and the time.
-//! It then drains [`Member::poll_output`] and carries the outputs out in order.
+//! A [`Member`] connects the ZAB protocol ([`crate::zab`]) to the disk and to the *node*
+//! ([`Node`](super::Node)), which holds the replicated tree and serves the clients. The I/O layer, which is
+//! either the server or the simulator, passes in messages, completed disk operations and the current time. It
+//! then drains [`Member::poll_output`] and executes the outputs in order.
 //!
-//! A member is always in one of three phases. Each phase is a type that owns its state and its unfinished work:
+//! A member is always in one of three phases. Each phase is a type that owns its state and its unfinished
+//! work:
 //!
 //! ```text
 //!              wins an election                  another member wins
@@ -13,26 +15,30 @@
 //!                role ends                         role ends
 //! ```
 //!
-//! | module | job |
-//! |---|---|
-//! | `machine` | [`Member`] itself: routes each input to the current phase, and changes the phase |
-//! | `electing` | the time between two roles: finish the log, run an election (ZAB phase 0), or withdraw |
-//! | `leading` | discovery, synchronization and broadcast (ZAB phases 1 to 3) as the leader |
-//! | `learning` | the same as a follower or an observer |
-//! | `context` | the parts that outlive a phase, which the member lends to the current one |
-//! | `last_copy` | rules that ZAB does not need, because it assumes that no disk is ever lost |
-//! | `links` | what is sent over the connections between a leader and its learners |
+//! A *role* is one period as the leader, a follower or an observer. As in ZooKeeper, followers and observers
+//! are together called *learners*. A phase never replaces itself. It returns a `RoleEnd`, and the `machine`
+//! module makes the transition.
 //!
-//! A phase never replaces itself. It returns a `RoleEnd`, and `machine` makes the transition.
+//! | module | purpose |
+//! |---|---|
+//! | `machine` | [`Member`] itself: routes each input to the current phase and makes the transitions |
+//! | `electing` | the time between two roles: waits for pending disk writes, then runs an election (ZAB phase 0) |
+//! | `leading` | discovery, synchronization and broadcast (ZAB phases 1 to 3) as the leader |
+//! | `learning` | the same three ZAB phases as a follower or an observer |
+//! | `context` | the state that outlives a phase |
+//! | `last_copy` | additional rules for lost or damaged disks, which ZAB does not consider |
+//! | `links` | the sending side of the connections between a leader and its learners |
 //!
 //! # Invariants
 //!
-//! * During an election the node holds exactly the transactions that are durable in the log: all in its tree, or the
-//!   uncommitted ones in its pipeline if it keeps its clients connected.
-//! * Votes and acknowledgements are built from [`Promises`](crate::zab::Promises), which change only when the disk
-//!   reports a completed sync.
-//! * A member whose storage has failed, or whose log has no room, neither votes nor acknowledges.
-//! * A member whose tree differs from the ensemble's replaces the tree before it votes again.
+//! * During an election, the node holds exactly the transactions that are durable in the log. Normally they
+//!   are all applied to the tree. If the node keeps its clients connected through the election, the
+//!   transactions that are not known to be committed wait in its pipeline instead.
+//! * Votes and acknowledgements are built only from the durable epochs and the durable end of the log
+//!   ([`Promises`](crate::zab::Promises)). These values change only when the disk reports a completed sync.
+//! * A member neither votes nor acknowledges while its storage has failed or there is no disk space for its
+//!   log.
+//! * A member whose tree has diverged from the ensemble's replaces the tree before it votes again.
 
 mod config;
 mod context;

@@ -1,4 +1,5 @@
-//! Pseudo-random numbers for pauses and shuffles. The seed comes from the I/O layer, so a simulation can be replayed.
+//! Pseudo-random numbers for delays and shuffles. The I/O layer supplies the seed, so a simulation can be
+//! replayed exactly.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ impl Random {
         Random { state: seed }
     }
 
-    /// A number below `bound`, or 0 if `bound` is 0.
+    /// Returns a number below `bound`, or 0 if `bound` is 0.
     fn below(&mut self, bound: u64) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.state;
@@ -22,11 +23,12 @@ impl Random {
         (z ^ (z >> 31)).checked_rem(bound).unwrap_or(0)
     }
 
-    /// A whole number of milliseconds below `limit`, or zero if `limit` is zero.
+    /// Returns a random delay of whole milliseconds below `limit`, or zero if `limit` is zero.
     pub fn pause(&mut self, limit: Duration) -> Duration {
         Duration::from_millis(self.below(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX)))
     }
 
+    /// Shuffles `items` with the Fisher-Yates algorithm.
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for end in (1..items.len()).rev() {
             let other = self.below(end as u64 + 1);

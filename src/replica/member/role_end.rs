@@ -1,4 +1,4 @@
-//! Why a role ends, and what it leaves for the next one.
+//! The reasons why a role ends, and the state that is carried over to the next role.
 
 use super::last_copy::Refusal;
 use crate::peer::PeerState;
@@ -7,50 +7,53 @@ use crate::types::{Generation, ServerId};
 use crate::zab::{Proposal, Vote, Window};
 use std::collections::VecDeque;
 
-/// Why a member has no role. Code branches on the variant; a text inside a variant is only for the log.
+/// The reason why a member has no role. Code branches only on the variant. A string inside a variant is for
+/// log messages.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(super) enum RoleEnd {
     /// The member has not had a role yet.
-    #[error("the server starts")]
+    #[error("the server is starting")]
     Started,
-    #[error("the server stops")]
+    #[error("the server is shutting down")]
     Stopping,
-    /// The member takes part again when there is room.
-    #[error("the log has no room")]
+    /// The member rejoins the ensemble when disk space is available again.
+    #[error("there is no disk space left for the transaction log")]
     DiskFull,
-    #[error("the disk does not answer, and the other voters can do without this member")]
+    #[error("stepping down because the local disk is not responding and the other voters can form a quorum \
+         without this member")]
     DiskStalled,
-    #[error("the disk does not answer, and too many transactions wait for it")]
+    #[error("the local disk is not responding, and too many transactions are queued for it")]
     DiskBacklog,
-    /// The disk reports the cause separately, in [`RoleEnd::DiskError`].
+    /// The disk reports the underlying error separately, which results in [`RoleEnd::DiskError`].
     #[error("the storage failed")]
     StorageFailed,
     #[error("the storage failed: {0}")]
     DiskError(String),
-    #[error("the {site} site is promoted: generation {0} begins", site = site_name(*.0))]
+    #[error("the {site} site has been promoted, which starts generation {0}", site = site_name(*.0))]
     Promoted(Generation),
     #[error("the new configuration changes the leader or this member's role")]
     Reconfigured,
     /// A learner's tree does not match the digest in a transaction.
     #[error("{0}")]
     Diverged(Box<Divergence>),
-    /// The leader, or the follower that relays for it, could not be reached in time.
-    #[error("no connection to {0} within connectToLearnerMasterLimit")]
+    /// The leader, or the relaying follower that an observer chose, could not be reached in time.
+    #[error("could not connect to {0} within connectToLearnerMasterLimit")]
     Unreachable(ServerId),
-    /// The elected member votes for another candidate, so it is not going to lead.
-    #[error("the elected leader {elected} supports {supports}")]
+    /// The member that this one elected is voting for another candidate, so it will not become the leader.
+    #[error("{elected} was elected as the leader, but is itself voting for {supports}")]
     WrongLeader { elected: ServerId, supports: ServerId },
-    /// The connection ended before this learner served clients. A leader that rejects a learner closes the connection
-    /// without an explanation, so the message points to the other log.
+    /// The connection closed before this learner started to serve clients. A leader that rejects a learner
+    /// closes the connection without giving a reason, so the message refers the operator to the leader's log.
     #[error(
-        "the connection to {master} ended during {phase}: {cause}; its log says whether it rejected this member"
+        "the connection to {master} ended during {phase}: {cause}; check that server's log to see \
+         whether it rejected this member"
     )]
     JoinFailed { master: ServerId, phase: &'static str, cause: String },
     #[error("the connection to {master} ended during {phase}: {cause}")]
     LinkLost { master: ServerId, phase: &'static str, cause: String },
-    #[error("{0} was silent for peerSilenceMs")]
+    #[error("nothing was received from {0} within peerSilenceMs")]
     MasterSilent(ServerId),
-    /// The protocol's learner gave up: the leader was silent, or sent a packet out of order.
+    /// The ZAB learner gave up, for example because the leader timed out or sent an unexpected packet.
     #[error("{0}")]
     LeftLeader(String),
     #[error(transparent)]
@@ -58,10 +61,10 @@ pub(super) enum RoleEnd {
     /// The leader lacks transactions that this member knows to be committed.
     #[error(transparent)]
     Refused(Refusal),
-    /// The leader did not hear a quorum, when it began or later.
+    /// The leader could not gather a quorum, or lost it later.
     #[error("{0}")]
     NoQuorum(String),
-    /// The protocol's leader gave up for another reason, or handed over.
+    /// The ZAB leader stepped down for another reason, such as a completed leadership transfer.
     #[error("{0}")]
     SteppedDown(String),
     #[error(transparent)]
@@ -69,9 +72,12 @@ pub(super) enum RoleEnd {
 }
 
 impl RoleEnd {
-    /// Whether the member expects to serve again soon, and from the same tree, so that its clients can stay connected.
+    /// Returns whether client connections may stay open until the next role starts. This is the case if the
+    /// member expects to serve again soon, from the same tree.
     pub fn allows_hold(&self) -> bool {
         match self {
+            // These causes concern the ensemble or the network. The local data is fine, and an election
+            // usually resolves them quickly.
             RoleEnd::Promoted(_)
             | RoleEnd::Reconfigured
             | RoleEnd::Unreachable(_)
@@ -83,6 +89,8 @@ impl RoleEnd {
             | RoleEnd::NoQuorum(_)
             | RoleEnd::SteppedDown(_)
             | RoleEnd::CannotPropose(CannotPropose::EpochExhausted) => true,
+            // In these cases the member is not serving, has a problem with its own disk or tree, or cannot
+            // accept the leader. Its clients are better off on another server.
             RoleEnd::Started
             | RoleEnd::Stopping
             | RoleEnd::DiskFull
@@ -102,7 +110,7 @@ fn site_name(generation: Generation) -> &'static str {
     if generation.is_of_second_site() { "second" } else { "first" }
 }
 
-/// The outcome of an election, or of a reconfiguration that names the next leader.
+/// The role assigned to this member by an election, or by a reconfiguration that names the next leader.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Appointment {
     /// The role that this member is to take.
@@ -110,14 +118,15 @@ pub(super) struct Appointment {
     pub vote: Vote,
 }
 
-/// What a role passes on when it ends.
+/// The state that a role passes on when it ends.
 #[derive(Debug)]
 pub(super) struct Inheritance {
-    /// The latest committed transactions. The next leader sends them to learners that lag only a little.
+    /// The most recent committed transactions. A leader uses them to synchronize learners that lag only
+    /// slightly.
     pub window: Window,
-    /// The proposals after the window. They may or may not have reached the log.
+    /// The proposals after the end of `window`. Some of them may not have reached the log.
     pub uncommitted: VecDeque<Proposal>,
-    /// The role to take without an election, if a reconfiguration ended this one.
+    /// The role to take without an election, if a reconfiguration ended the previous role.
     pub designated: Option<Appointment>,
 }
 

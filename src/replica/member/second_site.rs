@@ -1,8 +1,14 @@
-//! What the phases need to know about a second site. Every question has a neutral answer in an ensemble without one.
+//! Second-site state, as the phases of a member need it. If the ensemble has no second site, every method
+//! returns a value that imposes no restriction.
 //!
-//! Each promotion of a site begins a new [`Generation`], which is a range of epochs. A member goes through three steps
-//! with it: it *hears* of the generation, it *writes* the generation's first epoch as `acceptedEpoch`, and it *adopts*
-//! the generation by synchronizing with one of its leaders. [`Sites`] has the protocol.
+//! Each promotion of a site starts a new [`Generation`], which is a range of epochs. A member moves to a new
+//! generation in three steps:
+//!
+//! 1. It learns that the generation exists, usually from a heartbeat.
+//! 2. It *writes* the generation's first epoch to disk as `acceptedEpoch`.
+//! 3. It *adopts* the generation by synchronizing with one of its leaders.
+//!
+//! The protocol between the sites is implemented in [`Sites`].
 
 use super::config::MemberConfig;
 use super::last_copy::History;
@@ -16,26 +22,28 @@ pub(super) struct SecondSite {
     sites: Option<Box<Sites>>,
 }
 
-/// Why the winner of an election must not lead.
+/// The reason why the winner of an election must not become the leader.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(super) enum MustNotLead {
-    #[error("the epochs of this generation are used up: promote the other site")]
+    #[error("this member cannot lead because all epochs of this generation are used up; promote the other site")]
     EpochsUsedUp,
     #[error(
-        "elected, but another member has newer transactions: start it, or see oxkeeper promote --dry-run"
+        "this member won the election but cannot lead, because another member has newer transactions; \
+         start that member, or run oxkeeper promote --dry-run for details"
     )]
     Outdated,
 }
 
 impl SecondSite {
     pub fn new(config: &MemberConfig, promises: &Promises, now: Instant) -> SecondSite {
+        // The generation is not stored separately. It is the one that contains `acceptedEpoch`.
         let generation = Generation::of(*promises.accepted.get());
         let sites = (!config.second_site.is_empty())
             .then(|| Box::new(Sites::new(config.me, &config.ensemble, &config.second_site, generation, now)));
         SecondSite { sites }
     }
 
-    /// `None` without a second site.
+    /// Returns `None` if there is no second site.
     pub fn get(&self) -> Option<&Sites> {
         self.sites.as_deref()
     }
@@ -44,19 +52,20 @@ impl SecondSite {
         self.sites.as_deref_mut()
     }
 
-    /// Whether this member belongs to the standby site.
+    /// Returns whether this member belongs to the standby site.
     pub fn stands_by(&self) -> bool {
         self.get().is_some_and(Sites::stands_by)
     }
 
-    /// Whether the other site may have been promoted without this member's knowledge.
+    /// Returns whether the other site may have been promoted without this member's knowledge.
     pub fn is_unconfirmed(&self) -> bool {
         self.get().is_some_and(|sites| !sites.is_confirmed())
     }
 
-    /// The current generation, if it still has to be written to disk.
+    /// Returns the current generation if its first epoch has not been written to disk yet.
     pub fn unwritten_generation(&self, promises: &Promises, history: &History) -> Option<Generation> {
-        // Writing an epoch moves damaged files aside, which must wait until there is a leader to replace them.
+        // Writing an epoch makes the disk move damaged files aside. That must not happen until there is a
+        // leader that can replace them.
         if matches!(history, History::Missing | History::Damaged) {
             return None;
         }
@@ -64,7 +73,7 @@ impl SecondSite {
         (*promises.accepted.get() < generation.first_epoch()).then_some(generation)
     }
 
-    /// The current generation, if this member has not yet synchronized with one of its leaders.
+    /// Returns the current generation if this member has not yet synchronized with one of its leaders.
     pub fn unadopted_generation(&self, promises: &Promises) -> Option<Generation> {
         let generation = self.get()?.generation();
         (*promises.current.get() < generation.first_epoch()).then_some(generation)
@@ -74,15 +83,17 @@ impl SecondSite {
     pub fn check_may_lead(&self, promises: &Promises) -> Result<(), MustNotLead> {
         let Some(sites) = self.get() else { return Ok(()) };
         if *promises.accepted.get() >= sites.generation().last_epoch() {
-            // The next epoch would belong to the next generation, and look like a promotion of the other site.
+            // The next epoch would belong to the next generation, so other members would mistake it for a
+            // promotion of the other site.
             return Err(MustNotLead::EpochsUsedUp);
         }
-        // An election compares only the members that take part in it, and the newest copy may be on another one.
+        // An election compares only the members that take part in it. After a promotion, the most recent copy
+        // of the data may be on a member that did not take part.
         if sites.may_lead(position(promises)) { Ok(()) } else { Err(MustNotLead::Outdated) }
     }
 }
 
-/// How far this member's durable history reaches.
+/// Returns the durable `currentEpoch` and last zxid, which together show how recent this member's history is.
 pub(super) fn position(promises: &Promises) -> Position {
     Position { epoch: *promises.current.get(), last: *promises.last.get() }
 }

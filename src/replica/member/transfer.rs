@@ -1,13 +1,16 @@
-//! The caller's side of a leadership transfer or a shutdown. The transfer itself is in [`crate::zab::leader`].
+//! Tracks a pending request to transfer the leadership or to shut down. The transfer itself is implemented in
+//! [`crate::zab::leader`].
 
 use super::io::MemberOutput;
 use super::links::Outbox;
 
-/// Makes sure that a request is answered at most once. It outlives the role, because a successful transfer ends the role.
+/// Ensures that a transfer or shutdown request is answered at most once. This state outlives the role,
+/// because a successful transfer ends the role.
 #[derive(Debug, Default)]
 pub(super) struct TransferRequest {
     is_unanswered: bool,
-    /// Never reset: a member that was told to stop takes no role again.
+    /// Whether a shutdown was requested. This is never reset, because a stopping member must not take another
+    /// role.
     is_stopping: bool,
 }
 
@@ -25,7 +28,8 @@ impl TransferRequest {
         self.is_stopping
     }
 
-    /// Reports the outcome if a caller is waiting. None is when the leader hands over because its disk is nearly full.
+    /// Reports the outcome if a request is waiting for it. There is no request if the leader started the
+    /// transfer itself because its disk is nearly full.
     pub fn answer(&mut self, outcome: Result<(), String>, outbox: &mut Outbox) {
         if std::mem::take(&mut self.is_unanswered) {
             outbox.push(MemberOutput::Transferred(outcome));

@@ -1,6 +1,7 @@
-//! Learners that connect before this member knows that it leads.
+//! Learners that connect before this member knows that it has won the election.
 //!
-//! Members conclude an election at different times. Keeping an early connection open saves the learner a retry.
+//! Members finish an election at different times. Keeping an early connection open, and buffering its
+//! packets, saves the learner from having to reconnect.
 
 use crate::limits::{WAITING_LEARNERS, WAITING_PACKETS};
 use crate::peer::Packet;
@@ -9,20 +10,22 @@ use crate::replica::member::links::Outbox;
 use crate::types::LinkId;
 use std::collections::BTreeMap;
 
-/// At most [`WAITING_LEARNERS`] links, each with at most [`WAITING_PACKETS`] packets.
+/// The connections of early learners and their buffered packets. There are at most [`WAITING_LEARNERS`]
+/// links, each with at most [`WAITING_PACKETS`] packets.
 #[derive(Debug, Default)]
 pub struct EarlyLearners {
     links: BTreeMap<LinkId, Vec<Packet>>,
 }
 
 impl EarlyLearners {
-    /// Records an event on a link. Returns the link if it has to be closed.
+    /// Records an event on a link. Returns the link if the caller has to close it.
     pub(super) fn handle(&mut self, input: MemberInput) -> Option<LinkId> {
         match input {
             MemberInput::LinkAccepted { link, .. } if self.links.len() < WAITING_LEARNERS => {
                 self.links.insert(link, Vec::new());
             }
-            // A link that comes up now was dialled by a role that has ended.
+            // An accepted link gets here if the limit is reached. An outgoing link that is established now
+            // was requested by a role that has already ended.
             MemberInput::LinkAccepted { link, .. } | MemberInput::LinkUp { link } => return Some(link),
             MemberInput::LinkDown { link, .. } => {
                 self.links.remove(&link);
@@ -30,6 +33,8 @@ impl EarlyLearners {
             MemberInput::Packet { link, packet } => {
                 let packets = self.links.get_mut(&link)?;
                 packets.push(packet);
+                // A learner sends one packet and then waits for the leader's reply, so a working learner
+                // never reaches this limit.
                 if packets.len() > WAITING_PACKETS {
                     self.links.remove(&link);
                     return Some(link);
@@ -40,12 +45,12 @@ impl EarlyLearners {
         None
     }
 
-    /// Each link with the packets that it has sent, for a member that has become the leader.
+    /// Returns each link with the packets received on it. Called when this member has become the leader.
     pub fn into_links(self) -> impl Iterator<Item = (LinkId, Vec<Packet>)> {
         self.links.into_iter()
     }
 
-    /// Closes all links, because this member is not going to lead.
+    /// Closes all links. Called when this member will not become the leader.
     pub fn hang_up(self, why: &str, outbox: &mut Outbox) {
         for link in self.links.into_keys() {
             outbox.hang_up(link, why.to_owned());

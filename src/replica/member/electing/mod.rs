@@ -1,19 +1,23 @@
-//! The phase between two roles: the member finishes its log, and then runs an election.
+//! The phase between two roles. The member waits for the disk writes of its previous role, and then runs an
+//! election.
 //!
 //! ```text
 //! role ends -> Settling -> (Replaying) -> (Reloading) -> (Pausing) -> (Accepting) -> Looking -> new role
 //!                 ^
-//!                 +-- there is room again -- OutOfRoom          Stopped
+//!                 +-- disk space is available -- DiskFull          Stopped
 //! ```
 //!
-//! Stages in parentheses are skipped when they have nothing to do. Any stage can lead to `OutOfRoom` or `Stopped`.
-//! [`History`] decides whether the member's vote counts; [`crate::zab::election`] counts the votes.
+//! The stages in parentheses are skipped when they have nothing to do. Any stage can lead to `DiskFull` or
+//! `Stopped`.
+//!
+//! This module decides when an election starts and which vote the member enters it with. [`HistoryState`]
+//! decides whether the member may vote at all, and [`crate::zab::election`] exchanges and counts the votes.
 //!
 //! # Invariants
 //!
-//! * An election begins only after the disk has answered every operation of the last role, and the tree has been
-//!   brought to the end of the log. ZAB elects the member with the most recent history, so a vote must name the true end
-//!   of the log, and the winner must serve exactly that history.
+//! * An election starts only after the disk has completed every operation of the previous role, and the node
+//!   has caught up with the end of the log. ZAB elects the member with the most recent history. A vote must
+//!   therefore contain the real last zxid of the log, and the winner must serve exactly that history.
 
 mod early_learners;
 
@@ -32,31 +36,32 @@ use crate::zab::{Claim, Proposal, Window};
 use std::fmt::Display;
 use std::time::Duration;
 
-/// The shortest time without a leader before reads are served, as in ZooKeeper.
+/// The minimum time without a leader before read-only mode starts. ZooKeeper uses the same value.
 const READ_ONLY_AFTER: Duration = Duration::from_millis(2000);
 const HEARTBEAT: Duration = Duration::from_millis(HEARTBEAT_MS);
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// The disk is completing the operations of the last role.
+    /// Waiting for the disk to complete the operations of the previous role.
     Settling,
-    /// The tree is being brought to `end`, the end of the log, in several steps.
+    /// Applying logged transactions to the tree in bounded steps, up to `end`, the last zxid of the log.
     Replaying { end: Durable<Zxid> },
-    /// The disk is rebuilding the tree from the snapshot and the log.
+    /// Waiting for the disk to rebuild the tree from the snapshot and the log.
     Reloading,
-    /// The next election is delayed.
+    /// Delaying the next election.
     Pausing { until: Instant },
-    /// The disk is writing the first epoch of a new generation.
+    /// Waiting for the disk to write the first epoch of a new generation (after a site promotion) as
+    /// `acceptedEpoch`.
     Accepting,
-    /// An election is running. From `read_only_at` on, reads are served without a leader.
+    /// Running an election. If there is still no leader at `read_only_at`, the member enters read-only mode.
     Looking { read_only_at: Option<Instant> },
-    /// The member takes no part until the log has room again.
+    /// Withdrawn from the ensemble until there is disk space for the log again.
     OutOfRoom,
-    /// The member takes no part any more, because it is shutting down or its storage has failed.
+    /// Withdrawn permanently, because the server is shutting down or its storage has failed.
     Stopped,
 }
 
-/// Whether the tree has reached the end of the log, so that the member can look for a leader.
+/// Whether the node has just caught up with the end of the log, so that the caller should start the election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[must_use]
 pub(super) enum Readiness {
@@ -68,7 +73,7 @@ pub(super) enum Readiness {
 #[derive(Debug)]
 pub(super) struct Electing {
     stage: Stage,
-    /// Why the last role ended, which decides how soon the next election begins.
+    /// Why the previous role ended. This determines how long the next election is delayed.
     cause: RoleEnd,
     inheritance: Inheritance,
     early_learners: EarlyLearners,
@@ -87,7 +92,7 @@ impl Electing {
         matches!(self.stage, Stage::Looking { .. })
     }
 
-    /// Whether the disk or the tree is still busy with the last role.
+    /// Returns whether the disk or the node is still finishing the work of the previous role.
     pub fn is_settling(&self) -> bool {
         matches!(self.stage, Stage::Settling | Stage::Replaying { .. } | Stage::Reloading)
     }
@@ -96,20 +101,22 @@ impl Electing {
         matches!(self.stage, Stage::OutOfRoom | Stage::Stopped)
     }
 
-    /// Hands over what the next role starts with.
+    /// Returns what the next role starts with: the most recent transactions, and the learners that have
+    /// already connected.
     pub fn finish(&mut self) -> (Window, EarlyLearners) {
         (self.inheritance.window.clone(), std::mem::take(&mut self.early_learners))
     }
 
     pub fn handle_link(&mut self, input: MemberInput, cx: &mut Context) {
         if let Some(link) = self.early_learners.handle(input) {
-            cx.outbox.hang_up(link, "too many learners wait for a leader".into());
+            cx.outbox.hang_up(link, "too many learners are waiting for this member to become the leader".into());
         }
     }
 
-    /// When [`Electing::timeout`] has something to do.
+    /// Returns when [`Electing::timeout`] must be called next.
     pub fn poll_timeout(&self, cx: &Context) -> Option<Instant> {
         match self.stage {
+            // A deadline in the past requests the next replay step immediately.
             Stage::Replaying { .. } => Some(Instant::default()),
             Stage::Pausing { until } => Some(until),
             Stage::Looking { read_only_at } => {
@@ -119,6 +126,7 @@ impl Electing {
                     .flatten()
                     .min()
             }
+            // These stages end with an input, not with a timeout.
             Stage::Settling | Stage::Reloading | Stage::Accepting | Stage::OutOfRoom | Stage::Stopped => None,
         }
     }
@@ -134,13 +142,18 @@ impl Electing {
     }
 }
 
-/// Bringing the tree to the end of the log.
+/// Catching up with the end of the log.
 impl Electing {
-    /// The disk has completed or dropped everything that the last role gave it, and the log ends at `last`.
+    /// Brings the node and the window of recent transactions to `last`, the end of the log.
+    ///
+    /// This is called once the disk has completed or dropped every operation of the previous role, and again
+    /// for each further replay step.
     pub fn log_settled(&mut self, last: Durable<Zxid>, cx: &mut Context, now: Now) -> Readiness {
+        // A member that has withdrawn in the meantime must not start an election.
         if !matches!(self.stage, Stage::Settling | Stage::Replaying { .. }) {
             return Readiness::NotReady;
         }
+        // No write is in flight any more, so this is the zxid that the member will vote with.
         cx.promises.last = last;
         let end = *last.get();
         let Inheritance { window, uncommitted, .. } = &mut self.inheritance;
@@ -153,32 +166,41 @@ impl Electing {
             self.stage = Stage::Replaying { end: last };
             return Readiness::NotReady;
         }
+        // Replaying may have revealed a digest mismatch. The member must not vote with a tree that it knows
+        // to be wrong.
         if cx.node.divergence().is_some() {
             cx.history.suspect();
         }
+        // Every logged proposal is part of this member's history, whether or not it was committed: in ZAB, a
+        // new leader commits its whole log. Proposals that never reached the log were not acknowledged by
+        // this member, so they can be dropped.
         for proposal in uncommitted.drain(..).filter(|proposal| proposal.zxid <= end) {
             window.push(proposal);
         }
         if cx.node.history_end() == end && window.end() == end {
             return Readiness::Ready;
         }
-        // The other members can commit a transaction that the local disk had no room for. The tree is then ahead of the
-        // log, and applying cannot be undone.
+        // The state in memory does not match the log. For example, the other members can commit a transaction
+        // for which the local disk had no space. The tree is then ahead of the log, and since applying cannot
+        // be undone, it has to be rebuilt from disk.
         self.reload(cx);
         Readiness::NotReady
     }
 
     fn reload(&mut self, cx: &mut Context) {
-        // Truncating at the end of the log removes nothing, and rebuilds the tree from the disk.
+        // Truncating at the end of the log removes nothing, but makes the disk rebuild the tree from its
+        // files.
         self.stage = Stage::Reloading;
         cx.outbox.disk(DiskOp::Truncate(*cx.promises.last.get()));
     }
 
-    /// The node has a new tree from the disk. `recent` are the last transactions in the log.
+    /// Called after the node has received a rebuilt tree from the disk. `recent` holds the last transactions
+    /// of the log.
     pub fn reloaded(&mut self, recent: Vec<Proposal>, cx: &mut Context) -> Readiness {
         self.inheritance.window = Window::new(cx.config.window, *cx.promises.last.get(), recent);
         self.inheritance.uncommitted.clear();
-        // In any other stage it was the last role that asked for the reload, and `log_settled` is still to come.
+        // In any other stage, the reload was requested by the previous role. The election must then still
+        // wait for `log_settled`.
         if !matches!(self.stage, Stage::Reloading) {
             return Readiness::NotReady;
         }
@@ -186,7 +208,8 @@ impl Electing {
         Readiness::Ready
     }
 
-    /// The disk could not rebuild the tree. The member looks for a leader all the same, to get a snapshot from it.
+    /// Called if the disk could not rebuild the tree. The member starts the election anyway, so that it can
+    /// find a leader and get a snapshot from it.
     pub fn reload_failed(&self) -> Readiness {
         if matches!(self.stage, Stage::Reloading) { Readiness::Ready } else { Readiness::NotReady }
     }
@@ -194,30 +217,38 @@ impl Electing {
 
 /// Running the election.
 impl Electing {
-    /// The role that a reconfiguration assigned to this member. It can be taken once, right after the old role.
+    /// Returns the role that a reconfiguration assigned to this member, if any. The assignment is valid only
+    /// once, directly after the previous role.
     pub fn take_designated_role(&mut self, cx: &Context) -> Option<Appointment> {
-        // A member that may lack history must not skip the election, which is what would keep it from leading.
+        // A member whose history may be incomplete must not skip the election, because abstaining in the
+        // election is what prevents it from becoming the leader.
         let appointment = self.inheritance.designated.take().filter(|_| !cx.history.needs_repair())?;
+        // `begin_role` accepts an assignment only in the `Looking` stage.
         self.stage = Stage::Looking { read_only_at: None };
         Some(appointment)
     }
 
-    /// Delays the first election of a standby member until heartbeats have shown which member of its site relays.
+    /// Delays the first election of a member of the standby site, until heartbeats have shown which member of
+    /// that site relays the leader's transactions.
     pub fn await_heartbeats(&mut self, now: Now) {
         self.stage = Stage::Pausing { until: now.mono + 2 * HEARTBEAT };
     }
 
-    /// Begins an election, at once or after a pause.
+    /// Starts an election, either immediately or after a delay that depends on why the previous role ended.
     pub fn schedule_election(&mut self, cx: &mut Context, now: Now) {
-        // Observers lose their leader together. A random pause spreads out their requests to the voters.
+        // All observers lose their leader at the same time. A random delay spreads out their notifications to
+        // the voters.
         let spread =
             if cx.membership.observes() { cx.random.pause(cx.config.observer_delay) } else { Duration::ZERO };
         let pause = match self.cause {
             RoleEnd::Started => Duration::ZERO,
-            // The election will most likely name the same leader again.
+            // The election will most likely find the same leader again, and this member will refuse it again.
+            // The delay keeps that from becoming a busy loop.
             RoleEnd::Refused(_) => cx.config.tick,
-            // The others may hear this member although it cannot hear them on its quorum port. It has the longest log, so it
-            // would win again and again. The pause lets them elect one of themselves.
+            // This member was elected but had no quorum of followers. Its election port may be reachable
+            // while its quorum port is not. If it has the longest log, it would then win every election and
+            // never be able to lead. The delay gives the other members time to elect a leader among
+            // themselves.
             RoleEnd::NoQuorum(_) if !mutant::on("deaf-leader-stands-again") => 2 * cx.config.finalize_wait,
             _ => spread,
         };
@@ -228,9 +259,11 @@ impl Electing {
         }
     }
 
+    /// Starts an election now. If a new generation is not on disk yet, it is written first.
     pub fn begin_election(&mut self, cx: &mut Context, now: Now) {
-        // A new generation is written before the member votes in it. As `acceptedEpoch` it makes the member reject every
-        // leader of an earlier generation, even after a restart.
+        // A new generation must be on disk before the member votes in it. Once its first epoch is stored as
+        // `acceptedEpoch`, the member rejects every leader of an earlier generation, even after a restart.
+        // `epoch_accepted` calls this function again when the write has completed.
         if let Some(generation) = cx.second_site.unwritten_generation(&cx.promises, &cx.history) {
             self.stage = Stage::Accepting;
             cx.outbox.disk(DiskOp::Accepted(generation.first_epoch()));
@@ -239,38 +272,45 @@ impl Electing {
         let wait = READ_ONLY_AFTER.max(cx.config.tick);
         self.stage =
             Stage::Looking { read_only_at: cx.config.replica.read_only_mode.then(|| now.mono + wait) };
+        // The history state and the survey determine the initial vote, so both are updated before the round
+        // starts.
         cx.history.election_begins(&cx.promises, now.mono + cx.config.tick * cx.config.init_limit);
         update_survey(cx, now);
         begin_round(cx, now);
     }
 
-    /// The disk has written `acceptedEpoch`.
+    /// Called when the disk has written `acceptedEpoch`.
     pub fn epoch_accepted(&mut self, cx: &mut Context, now: Now) {
         if matches!(self.stage, Stage::Accepting) {
             self.begin_election(cx, now);
         }
     }
 
-    /// Begins a new round of the running election, if there is one.
+    /// Starts a new round of the election, if one is running.
     pub fn restart_round(&self, cx: &mut Context, now: Now) {
         if self.is_looking() {
             begin_round(cx, now);
         }
     }
 
-    /// Begins a new round if the survey has changed what this member may vote for.
+    /// Re-evaluates the survey of the other voters, and starts a new round if that changes this member's
+    /// initial vote.
     pub fn reconsider_vote(&self, cx: &mut Context, now: Now) {
         if !self.is_looking() {
             return;
         }
         let before = cx.history.claim();
         update_survey(cx, now);
+        // Within a round, a vote can only be replaced by a better one. Starting or ceasing to abstain
+        // therefore requires a new round.
         if cx.history.claim() != before {
             begin_round(cx, now);
         }
     }
 
-    /// The set of voters has changed, so the votes so far are void. Stages that precede the election need no restart.
+    /// Restarts the election because the set of voters has changed, which invalidates the votes received so
+    /// far. In the earlier stages there is nothing to restart, because their election will use the new voters
+    /// anyway.
     pub fn restart_election(&mut self, why: impl Display, cx: &mut Context, now: Now) {
         if matches!(self.stage, Stage::Looking { .. } | Stage::Pausing { .. }) {
             abandon_election(why, cx, now);
@@ -278,7 +318,8 @@ impl Electing {
         }
     }
 
-    /// This member has won the election but must not lead. It tries again when new heartbeats may have arrived.
+    /// Called if this member has won the election but must not lead. It runs another election after one
+    /// heartbeat interval, when it may know more about the other members.
     pub fn decline(&mut self, why: MustNotLead, cx: &mut Context, now: Now) {
         abandon_election(why, cx, now);
         self.stage = Stage::Pausing { until: now.mono + HEARTBEAT };
@@ -286,29 +327,36 @@ impl Electing {
 
     fn looking_timeout(&mut self, read_only_at: Option<Instant>, cx: &mut Context, now: Now) {
         cx.election.timeout(now.mono);
+        // The survey's wait for unresponsive voters (`emptyMemberWait`) may have just ended.
         self.reconsider_vote(cx, now);
         if cx.history.has_waited(now.mono) {
-            // No leader has appeared that could repair this member, so it falls back on its own log.
+            // The member has abstained for `initLimit` ticks, and no leader has appeared that could repair
+            // it. It now rebuilds its tree from its own log and votes with that log, because otherwise the
+            // ensemble might never elect a leader.
             cx.node.look(now);
             self.reload(cx);
         } else if read_only_at.is_none_or(|at| now.mono < at) {
             cx.node.handle_timeout(now);
         } else if may_serve_reads(cx) {
+            // The election continues while the member is in read-only mode.
             self.stage = Stage::Looking { read_only_at: None };
             cx.node.read_only(now);
             let epoch = *cx.promises.current.get();
             let why = "reads are served without a leader".into();
             cx.report(RoleChange { role: ServerRole::Looking, leader: None, epoch, serving: true, why });
         } else {
+            // Read-only mode is due but not safe yet. Check again after a tick.
             self.stage = Stage::Looking { read_only_at: Some(now.mono + cx.config.tick) };
         }
     }
 }
 
-/// Leaving the ensemble and returning to it.
+/// Withdrawing from the ensemble and rejoining it.
 impl Electing {
-    /// Stops taking part in the ensemble: until there is room after [`RoleEnd::DiskFull`], otherwise for good.
+    /// Stops taking part in the ensemble. After [`RoleEnd::DiskFull`], the member rejoins when disk space is
+    /// available again. For any other cause, the withdrawal is permanent.
     pub fn withdraw(&mut self, cause: RoleEnd, cx: &mut Context) {
+        // A full disk must not turn a permanent withdrawal into a temporary one.
         let may_return = cause == RoleEnd::DiskFull && !matches!(self.stage, Stage::Stopped);
         let had_withdrawn = self.has_withdrawn();
         self.stage = if may_return { Stage::OutOfRoom } else { Stage::Stopped };
@@ -318,49 +366,60 @@ impl Electing {
         cx.election.resign();
         std::mem::take(&mut self.early_learners).hang_up(&cause.to_string(), &mut cx.outbox);
         if may_return {
-            // This makes the disk drop the appends that found no room. No role waits for them any more.
+            // `Settle` makes the disk drop the appends that are waiting for disk space. The role that
+            // requested them has ended.
             cx.outbox.disk(DiskOp::Settle);
         }
         self.cause = cause;
     }
 
-    /// The log has room. A member that withdrew for lack of it takes part again.
+    /// Called when there is disk space for the log. A member that withdrew because of a full disk rejoins the
+    /// ensemble.
     pub fn room_available(&mut self, cx: &mut Context) {
         if matches!(self.stage, Stage::OutOfRoom) {
+            // Appends may have been dropped, so the member asks the disk where the log ends before it votes.
             self.stage = Stage::Settling;
             cx.outbox.disk(DiskOp::Settle);
         }
     }
 }
 
-/// Takes one step of bringing the node to the end of the log. Returns true when it is there.
+/// Performs one step of bringing the node to the end of the log. Returns true when the node has caught up.
 ///
-/// If this member wins the election, its whole log becomes committed. If it loses, the leader truncates what it does not
-/// have itself. A node without clients applies everything now, as after a restart. One that holds clients waits.
+/// If this member wins the election, its whole log becomes committed. If it loses, the new leader makes it
+/// truncate the transactions that the leader does not have. A node without clients applies the whole log now,
+/// as it would after a restart. A node that keeps its clients connected applies only what is known to be
+/// committed, so that no client sees a transaction that is later truncated.
 fn reconcile_node(last: &Durable<Zxid>, cx: &mut Context, now: Now) -> bool {
+    // Clients must not stay connected to a tree that has diverged, so their connections are closed.
     if cx.node.is_holding() && cx.node.divergence().is_some() {
         cx.node.look(now);
     }
     if cx.node.is_holding() {
+        // If this step reveals a divergence, another step is needed to close the connections as above.
         cx.node.settle_hold(last, now) && cx.node.divergence().is_none()
     } else {
         cx.node.fast_forward(last)
     }
 }
 
+/// Starts a new round of the election with the initial vote that this member is currently allowed to cast.
 fn begin_round(cx: &mut Context, now: Now) {
     cx.election.set_quorums(cx.membership.quorums());
-    // While the other site may have been promoted, nobody here may be elected, so the member abstains. It still says
-    // whether it has data, because the surveys of empty members depend on that.
+    // While the other site may have been promoted, no member of this site may be elected, so this member
+    // abstains. Its notification still shows whether it has data, because empty members need that for their
+    // surveys.
     let claim = match cx.history {
         _ if !cx.second_site.is_unconfirmed() => cx.history.claim(),
         History::Empty(_) | History::Missing => Claim::Empty,
         _ => Claim::Withheld,
     };
+    // A member that votes for itself uses its durable `currentEpoch` and last zxid. Votes are compared by
+    // epoch, then by zxid, then by server id, so the winner has the most recent history in its quorum.
     cx.election.look_with(claim, cx.promises, now.mono);
 }
 
-/// Withdraws the vote, and stops serving reads.
+/// Withdraws this member's vote and leaves read-only mode.
 fn abandon_election(why: impl Display, cx: &mut Context, now: Now) {
     cx.election.resign();
     cx.node.look_unless_holding(now);
@@ -375,8 +434,10 @@ fn update_survey(cx: &mut Context, now: Now) {
     }
 }
 
-/// Read-only mode may show old data. It must not show writes that a promotion has given up, or an empty tree while the
-/// data may be on another member.
+/// Returns whether the member may enter read-only mode.
+///
+/// Read-only mode may show stale data. However, it must not show writes that were discarded by a site
+/// promotion, or an empty tree while another member may have the data.
 fn may_serve_reads(cx: &Context) -> bool {
     !cx.second_site.is_unconfirmed()
         && cx.second_site.unadopted_generation(&cx.promises).is_none()

@@ -1,19 +1,24 @@
-//! Protects transactions that a member knows to be committed from a leader that lacks them.
+//! Protects committed transactions from a leader that lacks them.
 //!
-//! A correctly elected leader has every committed transaction. A leader that was elected by members that lost their
-//! disks does not, and would make the last member with the data delete it. A learner therefore compares the leader's
-//! history with its own highest committed zxid before it accepts DIFF, TRUNC or SNAP.
+//! In ZAB, every elected leader has all committed transactions. That guarantee is lost if the leader was
+//! elected by members that have lost their disks. Synchronizing with such a leader would make the last member
+//! that has the data delete it. Each member therefore tracks the highest zxid that it knows to be committed,
+//! called the *bound*. Before a learner accepts DIFF, TRUNC or SNAP, it checks that the leader's history
+//! reaches the bound.
 //!
-//! Zxids do not say which history they belong to, so the check relies on two facts:
+//! A zxid does not identify the history that it belongs to, so the check relies on two pieces of evidence:
 //!
-//! * TRUNC and SNAP name the zxid at which the learner's history will end.
-//! * The notification of an established leader names the zxid at which its history ended when it was elected. A
-//!   transaction of an earlier epoch after that point is not in its history, however far it has got since.
+//! * TRUNC and SNAP contain the zxid at which the learner's history will end once it has processed them.
+//! * The election notification of a leader contains the last zxid that the leader had when it was elected.
+//!   Everything that it has logged since belongs to its own epoch. It therefore cannot have any transaction
+//!   of an earlier epoch after that zxid.
 //!
-//! Neither reveals a foreign history that had already passed the learner's zxid at its last election.
+//! The check has a limit: it cannot detect an unrelated history that had already grown past the bound when
+//! its leader was elected.
 //!
-//! A leader whose epoch is lower than the learner's never gets that far, because ZAB makes the learner leave at LEADERINFO.
-//! [`Committed::judge_epoch`] recognizes that case, so that it is reported like the others.
+//! If the leader's epoch is lower than the learner's, synchronization never starts, because ZAB makes the
+//! learner disconnect when it receives LEADERINFO. [`CommittedBound::check_epoch`] detects that case so that
+//! it is also reported to the operator.
 
 use super::warning::Refusal;
 use crate::limits::COMMIT_RECORD_MS;
@@ -22,50 +27,60 @@ use crate::types::{Instant, ServerId, Zxid, mutant};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What a learner knows of a leader when the synchronization begins.
+/// What a learner knows about the leader when synchronization starts.
 #[derive(Clone, Copy, Debug)]
 pub struct Offer {
     pub leader: ServerId,
     pub epoch: u32,
-    /// The zxid of a TRUNC or SNAP from the leader itself. A follower that relays may lag, so its zxid proves nothing.
+    /// The zxid of a TRUNC or SNAP packet from the leader. This is `None` for DIFF, and for packets from a
+    /// relaying follower, which may lag behind the leader.
     pub ends_at: Option<Zxid>,
 }
 
+/// The result of checking a leader's history against the committed transactions of this member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Judgement {
-    /// Nothing shows that the leader lacks a committed transaction.
+    /// There is no evidence that the leader lacks a committed transaction.
     Follow,
-    /// The leader lacks committed transactions because an operator restored a backup.
+    /// The leader lacks committed transactions, apparently because an operator restored a backup. The learner
+    /// copies its files and then follows the leader.
     Restored,
-    /// The leader lacks committed transactions, but may only be slow to apply them. The learner tries again.
+    /// The leader seems to lack committed transactions, but may just not have applied them yet. The learner
+    /// disconnects and tries again.
     Retry(Refusal),
+    /// The leader lacks committed transactions. The learner keeps its data and does not follow it.
     Refuse(Refusal),
 }
 
-/// What a member knows to be committed.
+/// The highest zxid that this member knows to be committed, and the state needed to check leaders against it.
 #[derive(Debug, Default)]
 pub struct Committed {
-    /// A lower bound: every transaction in the local log up to here was committed.
+    /// The bound: every transaction in the local log up to this zxid is committed. Later ones may be
+    /// committed too.
     upto: Zxid,
-    /// The leader and epoch under which the member last served.
+    /// The leader and epoch under which this member last served clients.
     source: Option<(ServerId, u32)>,
-    /// The bound that the disk was last given.
+    /// The bound that was last submitted to the disk.
     recorded: Zxid,
-    /// The earliest time at which the disk is given the next one.
+    /// The earliest time at which the bound may be submitted to the disk again.
     next_record: Instant,
-    /// For each voter that said it leads: its epoch, and the end of its history when it was elected.
+    /// For each voter that has announced itself as the leader: its epoch, and its last zxid when it was
+    /// elected.
     elected_with: BTreeMap<ServerId, (i64, Zxid)>,
-    /// The epoch of a leader that may lack transactions only for a moment, and when the member first met it.
+    /// The epoch of a leader that may lack transactions only temporarily, and the time at which this was
+    /// first noticed.
     doubted_leader: Option<(u32, Instant)>,
-    /// The first refusal since the member last adopted an epoch.
+    /// The first refusal of a leader since this member last wrote `currentEpoch`.
     refusal: Option<Refusal>,
 }
 
 impl Committed {
-    /// `recorded` is the bound found on disk, and `last` the end of the log.
+    /// Creates the state after recovery. `recorded` is the bound found on disk, and `last` is the last zxid
+    /// of the log.
     pub fn new(recorded: Zxid, last: Zxid) -> Committed {
-        // Only a standalone server writes transactions of epoch 0, and it commits whatever it logs. This also covers one
-        // that kept no record, such as ZooKeeper.
+        // Only a standalone server writes transactions in epoch 0, and it commits every transaction that it
+        // logs. Its whole log is therefore committed, even if it did not record a bound (ZooKeeper never
+        // does).
         let upto = if last.epoch() == 0 { last } else { recorded };
         Committed { upto, ..Committed::default() }
     }
@@ -74,16 +89,18 @@ impl Committed {
         self.upto
     }
 
-    /// Raises the bound while the member serves under `source`, a leader and its epoch.
+    /// Raises the bound to `upto`. `source` is the leader and epoch under which the member is serving.
     pub fn raise(&mut self, upto: Zxid, source: (ServerId, u32)) {
         self.source = Some(source);
-        // The first zxid of an epoch is no transaction: a leader with the same history may end before it.
+        // A zxid with counter 0 only marks the start of an epoch and is not a transaction. A later leader can
+        // have the same history and still report a lower last zxid, so such a zxid must not become the bound.
         if upto.counter() != 0 {
             self.upto = self.upto.max(upto);
         }
     }
 
-    /// The bound, if it has changed and it is time to write it to disk again.
+    /// Returns the bound if it should be written to disk now. It is written only if it has changed, and at
+    /// most once every `COMMIT_RECORD_MS`.
     pub fn take_due_record(&mut self, now: Instant) -> Option<Zxid> {
         if self.upto == self.recorded || now < self.next_record {
             return None;
@@ -93,23 +110,27 @@ impl Committed {
         Some(self.upto)
     }
 
-    /// The transactions after `to` are about to be removed from the log.
+    /// Called before the transactions after `to` are removed from the log.
     pub fn log_truncated(&mut self, to: Zxid) {
-        // This happens only after a restore or a promotion. The transactions that follow belong to another history.
+        // Truncating below the bound is accepted only after a restore or a site promotion. The transactions
+        // that are logged next belong to a different history, to which the old bound does not apply.
         if to < self.upto {
             self.upto = Zxid::ZERO;
         }
-        // The disk drops a bound that it has not written yet, so it has to be given one again.
+        // On a truncation, the disk thread discards a bound that it has not written yet, so the bound must be
+        // submitted again.
         self.recorded = Zxid::ZERO;
     }
 
-    /// The log is about to be replaced by a snapshot, which may belong to another history.
+    /// Called before the log is replaced by a snapshot. The snapshot may belong to a different history, so
+    /// the bound is reset.
     pub fn snapshot_installed(&mut self) {
         self.upto = Zxid::ZERO;
         self.recorded = Zxid::ZERO;
     }
 
-    /// Records a refusal. Returns true if it is the first since the member last adopted an epoch.
+    /// Records that a leader was refused. Returns true if this is the first refusal since the member last
+    /// wrote `currentEpoch`.
     pub fn refuse(&mut self, refusal: Refusal) -> bool {
         let is_first = self.refusal.is_none();
         self.refusal.get_or_insert(refusal);
@@ -120,24 +141,30 @@ impl Committed {
         self.refusal.is_some()
     }
 
-    /// The member has adopted an epoch, so it has found a leader that it accepts.
+    /// Called when the member has written `currentEpoch`, which means that it has accepted a leader's
+    /// history.
     pub fn adopted(&mut self) {
         self.refusal = None;
         self.doubted_leader = None;
     }
 
-    /// Remembers where the history of a leader ended at its election, if `note` is such a leader's own notification.
+    /// If `note` is a leader's notification about itself, records the last zxid that the leader had when it
+    /// was elected.
     pub fn hear(&mut self, from: ServerId, note: &Notification) {
         if note.state == PeerState::Leading && note.leader == from && note.zxid >= Zxid::ZERO {
             self.elected_with.insert(from, (note.peer_epoch, note.zxid));
         }
     }
 
-    /// Judges the epoch that a leader proposes. A leader has no transaction of an epoch after its own, and a quorum has
-    /// left it if this member has adopted a later one.
+    /// Checks the epoch that a leader proposes in LEADERINFO. Returns a refusal if the leader has been in an
+    /// outdated epoch for longer than `patience`.
     ///
-    /// A deposed leader can be met for a moment, through notifications that were delayed. It soon loses its quorum, so only
-    /// one that still leads after `patience` must have been elected by members that lost their data.
+    /// An epoch is outdated if this member has adopted a later one, or has committed transactions of a later
+    /// one. The leader cannot have those transactions, and a quorum has already moved on from its epoch.
+    ///
+    /// Delayed notifications can briefly lead a member to a deposed leader, but such a leader soon steps down
+    /// for lack of a quorum. If it is still leading after `patience`, it must have been elected by members
+    /// that lost their data.
     pub fn judge_epoch(
         &mut self,
         leader: ServerId,
@@ -146,59 +173,75 @@ impl Committed {
         patience: Duration,
         now: Instant,
     ) -> Option<Refusal> {
+        // Either the epoch is not outdated, or this member has no data to protect.
         if epoch >= self.upto.epoch().max(own.epoch) || own.last <= Zxid::ZERO {
             return None;
         }
-        // Adopting an epoch commits the history that came with it, even if no bound was recorded.
+        // If no bound was recorded, the end of the log is reported instead, because adopting an epoch commits
+        // the history that came with it.
         let committed = if self.upto > Zxid::ZERO { self.upto } else { own.last };
         self.has_doubted(epoch, patience, now).then_some(Refusal { leader, epoch, committed })
     }
 
-    /// Whether the leader of `epoch` has been in doubt for `patience`. The first call starts that time.
+    /// Returns whether the grace period of length `patience` for the leader of `epoch` has expired. The first
+    /// call for an epoch starts the grace period.
     pub fn has_doubted(&mut self, epoch: u32, patience: Duration, now: Instant) -> bool {
+        // A leader with a different epoch gets a grace period of its own.
         self.doubted_leader.take_if(|(known, _)| *known != epoch);
         let (_, since) = *self.doubted_leader.get_or_insert((epoch, now));
         now >= since + patience
     }
 
-    /// Decides whether the leader has everything up to the bound. `own` is this member's `currentEpoch` and last zxid.
+    /// Decides whether the leader has every transaction up to the bound. `own` is this member's
+    /// `currentEpoch` and last zxid.
     pub fn judge(&self, offer: Offer, own: Position) -> Judgement {
         if mutant::on("lacking-leader-followed") {
             return Judgement::Follow;
         }
         let refusal = Refusal { leader: offer.leader, epoch: offer.epoch, committed: self.upto };
         let refuse = Judgement::Refuse(refusal);
-        // A notification with another epoch belongs to an earlier election.
+        // A notification with a different epoch is left over from an earlier election of the same server, and
+        // is ignored.
         let note = self.elected_with.get(&offer.leader).filter(|(epoch, _)| *epoch == i64::from(offer.epoch));
-        // The election says nothing about a member that has followed this leader since. Its bound either comes from that
-        // leader, or is out of date: another implementation may have restored a backup without removing the record.
+        // The leader's zxid at its election is no evidence if this member has followed that leader since
+        // then. In that case the bound was either raised under this leader, or is stale. It can be stale if
+        // another implementation, such as ZooKeeper, restored a backup and left the file with the bound in
+        // place.
         let is_source = self.source == Some((offer.leader, offer.epoch));
         let has_followed = is_source || offer.epoch <= self.upto.epoch() || offer.epoch == own.last.epoch();
         let elected_with = note.map(|(_, zxid)| *zxid).filter(|_| !has_followed);
-        // Each of the two facts limits how far the leader's history can contain this member's. With neither there is no
-        // evidence, and a DIFF removes nothing.
+        // Both zxids are upper limits on how much of this member's history the leader can have, so the lower
+        // one applies. If neither is known, there is no evidence against the leader. That is the case for a
+        // DIFF, which removes nothing from the log, and for an offer from a relaying follower.
         let Some(reach) = elected_with.into_iter().chain(offer.ends_at).min() else {
             return Judgement::Follow;
         };
-        // A history that was refused does not become acceptable by growing, or by electing another leader. This does not
-        // apply to a refusal within the bound's own epoch, which a lagging ZooKeeper leader can cause after a restart of
-        // this member, and which has to pass when that leader catches up.
+        // A history that was refused once stays refused, even if it later grows past the bound or gets a new
+        // leader. The exception is a refusal of a leader in the bound's own epoch. A ZooKeeper leader that is
+        // slow to apply its commits can cause such a refusal after this member has restarted, and it must be
+        // accepted once it has caught up.
         if self
             .refusal
             .is_some_and(|refused| refused.epoch > self.upto.epoch() && reach.epoch() >= refused.epoch)
         {
             return refuse;
         }
+        // The normal case: the leader can lack only transactions after the bound. This member does not know
+        // those to be committed, so ZAB may truncate them.
         if reach >= self.upto {
             return Judgement::Follow;
         }
-        // A ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may name an earlier zxid
-        // than it has committed itself. The same id and epoch prove nothing, though: wiped members start at epoch 1 again.
+        // A ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may contain
+        // a lower zxid than it has already committed. This is only a reason to retry, not to follow. The same
+        // server id and epoch do not prove that it is the same leader, because members with wiped disks start
+        // again at epoch 1.
         if is_source && reach.epoch() == offer.epoch {
             return Judgement::Retry(refusal);
         }
-        // `oxkeeper restore` writes an epoch above all earlier ones, and the first leader takes the one after that. A
-        // leader that began without data was not restored, and neither was one whose history has been refused before.
+        // `oxkeeper restore` writes an epoch above all earlier ones, and the first leader after the restore
+        // increments it again. A restored leader is therefore at least two epochs ahead of this member. A
+        // leader that started without data was not restored, and neither was one whose history this member
+        // has already refused.
         let is_restored = own.epoch > 0 && reach > Zxid::ZERO && offer.epoch.saturating_sub(own.epoch) >= 2;
         if is_restored && self.refusal.is_none() { Judgement::Restored } else { refuse }
     }
@@ -211,7 +254,7 @@ mod tests {
     const LEADER: ServerId = ServerId(2);
     const OWN: Position = Position { epoch: 5, last: Zxid::new(5, 20) };
 
-    /// A member that has committed 0x500000010 judges a leader of `epoch`.
+    /// Checks a leader of `epoch` from the view of a member whose bound is 0x500000010.
     fn judge(epoch: u32, elected_with: Option<(i64, Zxid)>, ends_at: Option<Zxid>) -> Judgement {
         let mut committed = Committed::new(Zxid::new(5, 16), Zxid::new(5, 20));
         committed.elected_with.extend(elected_with.map(|note| (LEADER, note)));

@@ -1,65 +1,81 @@
-//! Whether a member's history may count in an election.
+//! Decides whether a member's history may count in an election.
 //!
-//! # Why it matters
+//! # Why a member may have to abstain
 //!
-//! ZAB keeps a committed transaction because two quorums always share a member. A quorum had the transaction on disk
-//! when it was committed. A later leader needs the votes of a quorum, and no member votes for a candidate that has less
-//! than it has itself. So the shared member keeps every candidate without the transaction from winning.
+//! ZAB never loses a committed transaction because any two quorums have a member in common. When the
+//! transaction was committed, a quorum had it on disk. Every later leader needs the votes of a quorum, and no
+//! member votes for a candidate whose history is older than its own. The member that is in both quorums
+//! therefore prevents any candidate without the transaction from winning.
 //!
-//! That argument fails if the shared member has forgotten what it acknowledged. Let A and C hold a transaction that B
-//! lacks. If C loses its disk and votes, B and C can elect B. A member that may have forgotten something therefore
-//! *abstains*: it sends no vote that counts, and it tells a leader no position that counts towards the quorum for a new
-//! epoch. Any leader is then elected by a quorum of the others. That quorum shares a member with the one that
-//! committed the transaction, and the shared member is not the forgetful one, so the leader has the transaction.
+//! This argument fails if that member has lost transactions that it acknowledged. Suppose that A and C have a
+//! committed transaction and B does not. If C loses its disk and still votes, B and C can elect B, and the
+//! transaction is lost.
 //!
-//! The member counts again once it has written that leader's epoch as `currentEpoch`. The epoch is written after the
-//! leader's whole history, so the member then holds everything that was committed with its help.
+//! A member that may have lost acknowledged data therefore *abstains*. Its vote is not counted in elections,
+//! and its ACKEPOCH is not counted towards the quorum that a leader needs for a new epoch. Any leader must
+//! then be elected by a quorum of the other members. That quorum has a member in common with the quorum that
+//! committed the transaction. The common member still has its data, so the new leader has the transaction.
+//!
+//! The member stops abstaining once it has written the new leader's epoch as `currentEpoch`. That write comes
+//! after the leader's whole history is on disk, so the member then has every committed transaction that it
+//! could have acknowledged.
 //!
 //! # Exceptions
 //!
-//! If too many members abstain, no leader is elected. Two states therefore have a way out:
+//! If too many members abstain, no leader can be elected. Members in some states therefore stop abstaining
+//! without a leader:
 //!
-//! * [`History::Suspect`] votes with its log after `initLimit` without a leader. A power cut can put every member into
-//!   this state at once. The log is complete if the fault was in memory or in an unacknowledged write. Otherwise a
-//!   transaction is lost only if the members that still have it stay away for that long.
-//! * [`History::Empty`] and [`History::Unadopted`] vote when the other voters' answers show that no better copy exists.
-//!   [`Survey`] has the rules.
+//! * A member in [`HistoryState::Suspect`] votes with its own log after `initLimit` ticks without a leader.
+//!   This is needed because a power failure can put every member into this state at once. If the fault was in
+//!   memory or in a write that was never acknowledged, the log is complete. Otherwise a transaction is lost
+//!   only if every member that still has it stays unreachable for the whole wait.
+//! * A member in [`HistoryState::Empty`] or [`HistoryState::Unadopted`] votes once the notifications of the
+//!   other voters show that no better copy of the data exists. [`VoterSurvey`] implements these rules.
 
 use super::survey::{Stance, Survey};
 use crate::replica::member::config::Integrity;
 use crate::types::{Instant, Zxid, mutant};
 use crate::zab::{Claim, Promises};
 
-/// How far a member can vouch for what its disk holds.
+/// How far the data on a member's disk can be trusted to be complete.
 #[derive(Debug)]
 pub enum History {
     /// The disk holds everything that this member ever acknowledged.
     Trusted,
-    /// No transaction and no epoch. A new server and a replaced disk look the same.
+    /// The disk has no transactions and no `currentEpoch`. The member is either new or has had its disk
+    /// replaced, and cannot tell which.
     Empty(Survey),
-    /// A leader began to fill an empty disk, and its epoch was not written yet. The copy may be incomplete.
+    /// A leader started to synchronize this member from an empty disk, but `currentEpoch` has not been
+    /// written yet. The history may be incomplete.
     Unadopted(Survey),
-    /// The operator forbade an empty database (`db.autocreate=false`), or a repair was interrupted.
+    /// There is no usable database, because the operator has forbidden an empty one (`db.autocreate=false`)
+    /// or a repair was interrupted.
     Missing,
-    /// The files cannot be read. They may hold more than any other member has.
+    /// The files cannot be read. They may contain transactions that no other member has.
     Damaged,
-    /// The log may have lost its end or could not be truncated, or the tree differs from the ensemble's.
+    /// The end of the log may have been lost, a truncation has failed, or the tree has diverged from the
+    /// ensemble's.
     Suspect {
-        /// When the member stops waiting for a leader. Set when an election begins.
+        /// When the member stops waiting for a leader and votes with its own log. This is set when an
+        /// election starts.
         trust_at: Option<Instant>,
     },
 }
 
 impl History {
-    /// The state after recovery. An empty member waits for silent voters until `wait_until`. With `None` it makes no
-    /// survey and votes at once, as in ZooKeeper.
+    /// Returns the state after recovery.
+    ///
+    /// An empty member waits for unresponsive voters until `wait_until`. If that is `None`, it skips the
+    /// survey and votes immediately, as a ZooKeeper server does.
     pub fn of(integrity: Integrity, promises: &Promises, wait_until: Option<Instant>) -> History {
         let is_empty = *promises.last.get() == Zxid::ZERO && *promises.current.get() == 0;
         match (integrity, wait_until) {
             (Integrity::Damaged, _) => History::Damaged,
             (Integrity::Missing, _) => History::Missing,
-            // Transactions of an ensemble, but no `currentEpoch`: the first synchronization was interrupted. The member's
-            // vote would carry epoch 0 and lose against members that have less, so it is of no use yet.
+            // The log has transactions of an ensemble, but `currentEpoch` was never written, so the first
+            // synchronization was interrupted. A vote would carry epoch 0. Since epochs are compared before
+            // zxids, it would lose against members that have fewer transactions, and would not protect the
+            // transactions in this log.
             _ if promises.is_unadopted() => History::Unadopted(Survey::of_existing_ensemble()),
             (Integrity::Doubtful, _) => History::Suspect { trust_at: None },
             (Integrity::Intact, Some(until)) if is_empty => History::Empty(Survey::new(until)),
@@ -67,7 +83,7 @@ impl History {
         }
     }
 
-    /// The vote with which the member enters an election.
+    /// Returns the initial vote with which the member enters an election, or the reason why it abstains.
     pub fn claim(&self) -> Claim {
         match self {
             History::Trusted => Claim::Own,
@@ -77,17 +93,20 @@ impl History {
                 Stance::Supporting(vote) => Claim::For(vote),
             },
             History::Missing => Claim::Empty,
-            // These files may be the best copy, so empty members must not settle for another one (see `Survey`).
+            // These files may be the most recent copy. `Withheld` informs empty members of that, so that they
+            // do not vote for another copy (see `VoterSurvey`).
             History::Damaged | History::Suspect { .. } => Claim::Withheld,
         }
     }
 
-    /// Whether the member abstains. It then asks its leader for a snapshot, and is not counted until it has it.
+    /// Returns whether the member abstains. An abstaining member asks its leader for a snapshot, and does not
+    /// count towards a quorum until it has synchronized.
     pub fn abstains(&self) -> bool {
         matches!(self.claim(), Claim::Empty | Claim::Withheld)
     }
 
-    /// Whether the member is known to lack history. That is not so for an empty member of a new ensemble.
+    /// Returns whether the member must get its history from a leader. This is false for an empty member of a
+    /// new ensemble, because there is no history to get.
     pub fn needs_repair(&self) -> bool {
         match self {
             History::Trusted => false,
@@ -96,7 +115,7 @@ impl History {
         }
     }
 
-    /// The survey of the other voters, in the states that have one.
+    /// Returns the survey of the other voters, in the states that have one.
     pub fn survey(&mut self) -> Option<&mut Survey> {
         match self {
             History::Empty(survey) | History::Unadopted(survey) => Some(survey),
@@ -104,30 +123,34 @@ impl History {
         }
     }
 
-    /// The tree or the log turned out to be wrong.
+    /// Called when the tree or the log has turned out to be wrong.
     pub fn suspect(&mut self) {
         match self {
             History::Trusted => *self = History::Suspect { trust_at: None },
-            // These never had a complete history to fall back on, so they must not get the way out of `Suspect`.
+            // `Suspect` eventually votes with its own log. A member in these states has never had a complete
+            // history, so it must wait for a leader however long that takes.
             History::Empty(_) | History::Unadopted(_) => *self = History::Missing,
             History::Missing | History::Damaged | History::Suspect { .. } => {}
         }
     }
 
-    /// The tree was rebuilt from the member's own log, which is now the best that the member has.
+    /// Called when the tree has been rebuilt from the member's own log. A suspect member trusts that log from
+    /// now on, because nothing better is available.
     pub fn reloaded(&mut self, promises: &Promises) {
         if let History::Suspect { .. } = self {
             *self = History::of(Integrity::Intact, promises, None);
         }
     }
 
-    /// An election begins. A suspect member waits for a leader until `trust_at`.
+    /// Updates the state at the start of an election. A suspect member waits for a leader until `trust_at`.
     ///
-    /// The last role may have put a leader's transactions on a disk that was empty, and ended before the epoch was
-    /// written. That gives the same state as a restart at that point would.
+    /// The previous role may have written a leader's transactions to an empty disk and then ended before it
+    /// wrote `currentEpoch`. The member then enters the same state as it would after a restart at that point.
     pub fn election_begins(&mut self, promises: &Promises, trust_at: Instant) {
         let was_filled = *promises.last.get() > Zxid::ZERO;
         match self {
+            // This is the same condition as in `from_recovery`: transactions of an ensemble, but no
+            // `currentEpoch`.
             _ if promises.is_unadopted() && matches!(self, History::Trusted | History::Suspect { .. }) => {
                 *self = History::Unadopted(Survey::of_existing_ensemble());
             }
@@ -137,17 +160,18 @@ impl History {
             {
                 *self = History::Trusted;
             }
+            // The member now has data, so it can no longer assume that the ensemble may be new.
             History::Empty(_) if was_filled => *self = History::Unadopted(Survey::of_existing_ensemble()),
             _ => {}
         }
     }
 
-    /// Whether a suspect member has waited long enough for a leader.
+    /// Returns whether a suspect member has reached the end of its wait for a leader.
     pub fn has_waited(&self, now: Instant) -> bool {
         matches!(self, History::Suspect { trust_at: Some(at) } if now >= *at)
     }
 
-    /// When the state may change without any message, while the member looks for a leader.
+    /// Returns the time at which the state may change during an election even if no message arrives.
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self {
             History::Suspect { trust_at } => *trust_at,

@@ -1,16 +1,17 @@
-//! Keeps the last copy of the data alive when members lose their disks.
+//! Protects the last remaining copy of the data when other members lose their disks.
 //!
-//! ZAB assumes that a member never forgets what it has written. Disks do get replaced and files do get damaged, so three
-//! rules are added to it:
+//! ZAB assumes that a member never loses what it has written to disk. In practice, disks are replaced and
+//! files get damaged, so Oxkeeper adds three rules:
 //!
-//! | rule | where |
+//! | rule | module |
 //! |---|---|
-//! | A member that may have forgotten something does not vote. | [`history`] |
-//! | A member without data votes only after it has asked the other voters for theirs. | [`survey`] |
+//! | A member that may have lost acknowledged data does not vote. | [`history`] |
+//! | A member without data votes only after it has found out whether the other voters have data. | [`survey`] |
 //! | A member does not follow a leader that lacks committed transactions. | [`committed`] |
 //!
-//! The first two keep a leader without the data from being elected. The third limits the damage if one is elected all the
-//! same, for example by ZooKeeper servers or while the member with the data is down.
+//! The first two rules prevent a member without the data from being elected. The third limits the damage if
+//! that happens anyway, for example because ZooKeeper servers elected it, or because the member with the data
+//! was down.
 
 mod committed;
 mod history;

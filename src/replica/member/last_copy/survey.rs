@@ -1,20 +1,22 @@
-//! How a member without data decides whether it may vote.
+//! Decides when a member without data may vote.
 //!
-//! It cannot tell whether it is new or has lost its disk, so it abstains and collects the other voters' notifications.
+//! Such a member cannot tell whether it is new or has lost its disk. It therefore abstains at first, collects
+//! the election notifications of the other voters, and applies these rules:
 //!
-//! | rule | what it has heard | what it does |
-//! |---|---|---|
-//! | 1 | every voter, and none has data | votes, which starts a new ensemble |
-//! | 2 | no voter with data, until the wait is over | the same, with a warning that names the silent voters |
-//! | 3 | every voter, and those with data are no quorum | votes for the best copy, with a warning |
-//! | 4 | anything else | keeps abstaining, and joins a leader that the others elect |
+//! 1. If every voter has answered and none has data, the member votes normally. This creates a new ensemble.
+//! 2. If no voter with data has answered within `emptyMemberWait`, the member also votes normally, and logs a
+//!    warning that lists the voters that did not answer.
+//! 3. If every voter has answered and those with data do not form a quorum, the member votes for the most
+//!    recent copy, and logs a warning.
+//! 4. Otherwise, the member keeps abstaining, and joins the leader that the others elect.
 //!
-//! The third rule loses nothing that still exists: every disk has been accounted for, and the member votes for no
-//! candidate below the best one. A voter that withholds its data blocks the rule, because its files may be better.
+//! Rule 3 cannot lose data that still exists on some disk, because every voter has answered and the member
+//! votes for the most recent history among them. The rule does not apply if a voter has data but abstains,
+//! because that voter's files may be more recent.
 //!
-//! A notification carries the sender's current vote, not its own position. An empty voter that already supports a copy
-//! therefore looks like a holder of data. That is harmless: if such voters and the real holders form a quorum, they
-//! elect a leader without this member.
+//! A notification contains the sender's current vote, not the sender's own last zxid. An empty voter that
+//! already votes for another member's copy therefore appears to have data itself. This is harmless: if those
+//! voters and the ones that really have data form a quorum, they can elect a leader without this member.
 
 use super::warning::Warning;
 use crate::peer::{Notification, PeerState};
@@ -22,25 +24,26 @@ use crate::types::{Instant, ServerId, Zxid, mutant};
 use crate::zab::{Claim, Quorums, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the survey allows so far.
+/// How the member may vote, given the notifications received so far.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stance {
     /// The member abstains.
     Waiting,
-    /// The member votes like any other, because no voter is known to have data.
+    /// The member votes normally, because no voter is known to have data. This creates a new ensemble.
     Founding,
-    /// The member votes for the best copy that is left.
+    /// The member votes for the most recent remaining copy of the data.
     Supporting(Vote),
 }
 
-/// What a member without data has heard from the other voters.
+/// What a member without data has learned about the data of the other voters.
 #[derive(Debug)]
 pub struct Survey {
-    /// The latest claim of each voter that is reachable.
+    /// The latest claim of each reachable voter.
     claims: BTreeMap<ServerId, Claim>,
-    /// The end of the wait for silent voters; `None` once it has passed.
+    /// The end of the wait for unresponsive voters, or `None` once it has passed.
     wait_until: Option<Instant>,
-    /// Some voter had data. This is remembered when that voter goes away, so that the wait cannot end in a new ensemble.
+    /// Whether any voter has ever been seen with data. This stays set when that voter disconnects, so that
+    /// the end of the wait cannot create a new, empty ensemble.
     knows_of_data: bool,
     stance: Stance,
 }
@@ -50,7 +53,7 @@ impl Survey {
         Survey { wait_until: Some(wait_until), knows_of_data: false, ..Survey::of_existing_ensemble() }
     }
 
-    /// For a member whose own files show that the ensemble is not new.
+    /// Creates the survey for a member whose own files show that the ensemble is not new.
     pub fn of_existing_ensemble() -> Survey {
         Survey { claims: BTreeMap::new(), wait_until: None, knows_of_data: true, stance: Stance::Waiting }
     }
@@ -67,16 +70,17 @@ impl Survey {
         self.wait_until
     }
 
-    /// Records a voter's notification. `last` is the end of the log of this member, `me`.
+    /// Records a voter's notification. `me` is this member's id, and `last` is the last zxid in its log.
     pub fn hear(&mut self, from: ServerId, note: &Notification, me: ServerId, last: Zxid) {
         let claim = match Claim::of(note) {
             Claim::For(_) if mutant::on("emptied-member-votes") => Claim::Empty,
             Claim::For(vote) if vote.zxid.epoch() == 0 && mutant::on("standalone-data-ignored") => {
                 Claim::Empty
             }
-            // A vote for this member says nothing about the sender's own data. If it repeats the vote that this member
-            // casts now, the sender has nothing better. Otherwise it dates from before this member lost its disk: the
-            // ensemble had data then, and the sender may still have some.
+            // A vote for this member does not reveal what data the sender has. If it matches the vote that
+            // this member would cast now, the sender has nothing more recent. Otherwise the vote dates from
+            // before this member lost its disk. The ensemble had data at that time, and the sender may still
+            // have it.
             Claim::For(vote) if vote.leader == me => {
                 let is_echo = note.state == PeerState::Looking && (vote.peer_epoch, vote.zxid) == (0, last);
                 if is_echo { Claim::Empty } else { Claim::Withheld }
@@ -87,20 +91,22 @@ impl Survey {
         self.claims.insert(from, claim);
     }
 
-    /// The connection to a voter is gone, and it may come back with other data.
+    /// Called when the connection to a voter is lost. Its claim is dropped, because it may come back with
+    /// different data.
     pub fn lost(&mut self, peer: ServerId) {
         self.claims.remove(&peer);
     }
 
-    /// A role has ended, so the claims that led to it are out of date.
+    /// Forgets all claims when a role ends, because the voters' data may have changed during that role.
     pub fn restart(&mut self) {
         self.claims.clear();
         self.stance = Stance::Waiting;
     }
 
-    /// Applies the rules to what was heard. Returns a warning if the operator should know the outcome.
+    /// Applies the rules to the collected claims. Returns a warning if the operator should know about the
+    /// outcome.
     pub fn decide(&mut self, me: ServerId, quorums: &Quorums, now: Instant) -> Option<Warning> {
-        // The wait ends only once, so its warning is given only once.
+        // `wait_ends` is true in only one call, so the warning about missing voters is logged only once.
         let wait_ends = self.wait_until.take_if(|until| now >= *until).is_some();
         // A reconfiguration may have removed a voter.
         self.claims.retain(|voter, _| quorums.votes(*voter));
@@ -109,9 +115,10 @@ impl Survey {
         let before = self.stance;
         self.stance = self.next_stance(me, quorums, silent.is_empty());
         match self.stance {
-            // An observer's stance decides nothing.
+            // A non-voter has no influence on the election, so there is nothing to warn about.
             _ if !quorums.votes(me) => None,
             Stance::Waiting if wait_ends && !silent.is_empty() => Some(Warning::WaitsForVoters(silent)),
+            // The remaining warnings are logged only when the outcome changes.
             stance if stance == before => None,
             Stance::Founding if !silent.is_empty() => Some(Warning::NewEnsemble(silent)),
             Stance::Supporting(vote) if vote.zxid > Zxid::ZERO => Some(Warning::BestCopy(vote)),
@@ -119,8 +126,10 @@ impl Survey {
         }
     }
 
+    /// Returns the outcome for the current claims. `heard_all` is true if every other voter has answered.
     fn next_stance(&self, me: ServerId, quorums: &Quorums, heard_all: bool) -> Stance {
-        // Others may have counted this vote already, so it is kept for as long as the candidate is reachable and votes.
+        // Other members may already have counted this vote, so the member keeps it for as long as the
+        // candidate is reachable and does not abstain.
         if let Stance::Supporting(vote) = self.stance
             && matches!(self.claims.get(&vote.leader), Some(Claim::For(_)))
         {
@@ -129,27 +138,31 @@ impl Survey {
         let holders: BTreeSet<ServerId> =
             self.claims.iter().filter(|(_, claim)| **claim != Claim::Empty).map(|(id, _)| *id).collect();
         if holders.is_empty() {
-            // Rules 1 and 2. Having heard every voter proves that no data is left anywhere. The end of the wait proves
-            // nothing, so it counts only if no voter was ever seen with data.
+            // Rules 1 and 2. If every voter has answered, it is certain that no voter has data. The end of
+            // the wait gives no such certainty, so it is accepted only if no voter has ever been seen with
+            // data.
             let has_waited = self.wait_until.is_none()
                 || self.stance == Stance::Founding
                 || mutant::on("empty-members-elect");
             let is_new = heard_all || (has_waited && !self.knows_of_data);
             return if is_new { Stance::Founding } else { Stance::Waiting };
         }
-        // Rule 3. If the holders are a quorum they elect a leader themselves, and this vote would only add a risk.
+        // Rule 3. If the voters with data form a quorum, they can elect a leader by themselves, and a vote
+        // from this member would only add risk.
         let is_needed = quorums.votes(me) && !quorums.holds(&holders) && !mutant::on("last-copy-unelected");
         let is_withheld = self.claims.values().any(|claim| *claim == Claim::Withheld);
         let votes = self.claims.values().filter_map(|claim| match claim {
             Claim::For(vote) => Some(*vote),
             _ => None,
         });
-        // The order is the election's: by epoch, then by zxid, then by id. The candidate must claim data itself, because a
-        // vote for it may be left over from before it lost its disk.
+        // The best vote is chosen as in the election: by epoch, then by zxid, then by server id. The
+        // candidate itself must also claim to have data, because a vote for it may date from before it lost
+        // its disk.
         match votes.max_by_key(|vote| (vote.peer_epoch, vote.zxid, vote.leader)) {
             Some(best) if heard_all && is_needed && !is_withheld && holders.contains(&best.leader) => {
                 Stance::Supporting(best)
             }
+            // Rule 4.
             _ => Stance::Waiting,
         }
     }

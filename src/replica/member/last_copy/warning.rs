@@ -1,27 +1,27 @@
-//! The messages with which the last-copy rules explain themselves to an operator.
+//! The messages that the last-copy rules log for the operator.
 
 use crate::types::{ServerId, Zxid};
 use crate::zab::Vote;
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// A leader that lacks committed transactions.
+/// Describes a leader that this member refuses to follow because it lacks committed transactions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{leader} leads epoch {epoch} without the transactions up to {committed}, which were committed")]
+#[error("{leader} is the leader of epoch {epoch}, but does not have all committed transactions up to {committed}")]
 pub struct Refusal {
     pub(super) leader: ServerId,
     pub(super) epoch: u32,
     pub(super) committed: Zxid,
 }
 
-/// A decision that may cost data, or that keeps a member from serving.
+/// A decision that may lose data, or that prevents a member from serving clients.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Warning {
-    /// An empty member votes for a new ensemble although these voters were never heard.
+    /// An empty member votes for a new ensemble although these voters have not answered.
     NewEnsemble(BTreeSet<ServerId>),
-    /// An empty member knows that the ensemble has data, and has not heard these voters.
+    /// An empty member knows that the ensemble has data, and is waiting for these voters to answer.
     WaitsForVoters(BTreeSet<ServerId>),
-    /// An empty member votes for this copy, because no quorum has data.
+    /// An empty member votes for this candidate, because the voters that have data do not form a quorum.
     BestCopy(Vote),
     /// The member does not follow a leader that lacks committed transactions.
     Refused(Refusal),
@@ -39,21 +39,24 @@ impl fmt::Display for Warning {
             ),
             Warning::WaitsForVoters(silent) => write!(
                 f,
-                "this member has no data, but other members do. It does not vote until the others have a leader or every \
-                 voter has answered. Start {}, with an empty data directory if the disk is lost",
+                "this member has no data, but other members do. It will not vote until the others have \
+                 elected a leader or every voter has answered. Start {}, with an empty data directory \
+                 if the disk was lost",
                 list(silent)
             ),
             Warning::BestCopy(vote) => write!(
                 f,
-                "no quorum of the voters has data: this empty member votes for the best copy, that of {} up to {}. If \
-                 disks were lost, later writes were lost with them",
+                "too few voters have data to form a quorum, so this empty member votes for the most \
+                 recent copy: {} with last zxid {}. If disks were lost, any later writes were lost with \
+                 them",
                 vote.leader, vote.zxid
             ),
             Warning::Refused(refusal) => write!(
                 f,
-                "{refusal}. This member keeps its files and serves no clients. To keep its data, stop the other members, \
-                 move their version-2 and oxkeeper directories away and start them again; if this member does not vote, \
-                 first copy its version-2 to each voter. To discard its data, move its own directories away instead"
+                "{refusal}. This member keeps its files and serves no clients. To keep this member's \
+                 data, stop the other members, move their version-2 and oxkeeper directories away and \
+                 start them again; if this member is not a voter, first copy its version-2 directory to \
+                 each voter. To discard this member's data, move its own directories away instead"
             ),
         }
     }

@@ -1,13 +1,22 @@
-//! The phase in which a member leads.
+//! The phase in which a member is the leader.
 //!
-//! The node turns requests into proposals. The protocol's [`Leader`] sends them to the learners and counts the
-//! acknowledgements. The node applies what is committed. [`Leading`] carries the messages between these two, the disk and
-//! the links.
+//! Three components work together. The node turns client requests into proposals, and applies them once they
+//! are committed. The ZAB state machine, [`Leader`], sends the proposals to the learners and counts their
+//! acknowledgements. [`Leading`] passes messages between these two, the disk and the network.
+//!
+//! A new leader goes through the phases of ZAB in this order:
+//!
+//! 1. Discovery: it collects `acceptedEpoch` from a quorum, writes a higher epoch as its own `acceptedEpoch`,
+//!    and proposes that epoch in LEADERINFO.
+//! 2. Synchronization: once a quorum has sent ACKEPOCH, it writes the epoch as `currentEpoch`, and sends each
+//!    learner the missing history followed by NEWLEADER.
+//! 3. Broadcast: once a quorum has acknowledged NEWLEADER, the leader is *established*. Its whole history is
+//!    committed, and it starts to accept new writes.
 //!
 //! # Invariants
 //!
 //! * Proposals reach the learners and the local log in the same order.
-//! * While the leader is paused for a transfer or a switch of sites, the node admits nothing.
+//! * The node accepts no requests while the leader is paused for a leadership transfer or a site switch.
 
 mod touches;
 
@@ -28,21 +37,27 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use touches::TouchBacklog;
 
-/// How long a snapshot for a learner waits for this leader to be established. If that does not happen, the quorum may
-/// depend on the snapshot, which needs the whole history in the tree. The held connections are closed to allow that.
+/// How long a learner's snapshot may be postponed while the new leader keeps its clients connected.
+///
+/// A snapshot needs the whole history in the tree. A node that has kept its clients through the election
+/// applies the end of its log only once the leader is established, so the snapshot has to wait. If the leader
+/// is not established within this time, the quorum may depend on that learner. The node then closes its
+/// client connections and applies the log.
 const SNAPSHOT_WAIT: Duration = Duration::from_millis(500);
 
-/// How far the node is in this term.
+/// The progress of a new leader towards serving clients.
 #[derive(Debug)]
 enum Service {
-    /// No quorum follows yet.
+    /// Discovery or synchronization: no quorum has acknowledged NEWLEADER yet.
     Synchronizing {
         since: Instant,
     },
-    /// A quorum follows, and the node applies the end of the history. The learners' requests wait for that.
+    /// The leader is established, and the node is applying the rest of its history. Requests from learners
+    /// are queued until it has finished.
     CatchingUp {
         requests: Vec<LeaderOutput>,
     },
+    /// Broadcast: the node accepts requests.
     Serving,
 }
 
@@ -56,31 +71,37 @@ pub(super) struct Leading {
     /// Client inputs that arrived while the leader was paused.
     delayed_inputs: VecDeque<Input>,
     touches: TouchBacklog,
-    /// The value of [`Leader::electorate`] when the node was last told which followers are in sync.
+    /// The version of the set of synchronized followers that was last reported to the node.
     reported_electorate: Option<u64>,
-    /// The role that a reconfiguration has assigned to this member for the time after this one.
+    /// The next role of this member, if a reconfiguration has assigned one.
     designated: Option<Appointment>,
-    // Buffers for the node's outputs. They are empty between calls, and kept to avoid an allocation per request.
+    // Buffers for the node's outputs. They are empty between calls, and are kept to avoid an allocation per
+    // request.
     proposals: Vec<Proposal>,
     syncs: Vec<(SyncOrigin, Zxid)>,
     revalidations: Vec<(LinkId, Revalidation, Zxid)>,
 }
 
 impl Leading {
-    /// Begins discovery. Clients are served only once a quorum has synchronized with this member's history.
+    /// Starts the discovery phase. Clients are served only after a quorum has synchronized with this member's
+    /// history.
     pub fn begin(vote: Vote, window: Window, learners: EarlyLearners, cx: &mut Context, now: Now) -> Leading {
+        // This leaves read-only mode, if the member entered it during the election.
         cx.node.look_unless_holding(now);
+        // A leader that will not serve clients has no reason to keep their connections open.
         if !cx.config.leader_serves {
-            cx.node.abandon_hold("this server leads, and leaderServes is off", now);
+            cx.node.abandon_hold("this server has become the leader, and leaderServes is off", now);
         }
         let mut leader =
             Leader::new(leader_config(cx), cx.membership.quorums(), cx.promises, window, now.mono);
         leader.supported_by(cx.election.supporters().clone());
         leader.set_pace(cx.config.pace);
+        // The leader must not choose an epoch that belongs to the other site's next generation.
         if let Some(sites) = cx.second_site.get() {
             leader.set_last_epoch(sites.generation().last_epoch());
         }
-        report(cx, leader.epoch(), false, "elected");
+        report(cx, leader.epoch(), false, "elected as the leader; waiting for a quorum to synchronize");
+        // Replay the packets of the learners that connected before this member knew that it had won.
         for (link, packets) in learners.into_links() {
             leader.handle(LeaderInput::Linked { link }, now.mono);
             for packet in packets {
@@ -101,9 +122,11 @@ impl Leading {
         }
     }
 
-    /// Closes all links. Also returns the delayed client inputs, which the node has to reject once it has stopped serving.
+    /// Ends the term and closes all links. Also returns the delayed client inputs, which the caller must pass
+    /// to the node after it has stopped serving.
     pub fn end(self, why: &str, cx: &mut Context) -> (Inheritance, VecDeque<Input>) {
-        // A successful transfer has been answered already, so this reports only one that was interrupted.
+        // A successful transfer has already been answered, so this reports only a transfer that was
+        // interrupted.
         cx.transfer.answer(Err(format!("the leader stepped down: {why}")), &mut cx.outbox);
         for link in self.leader.links() {
             cx.outbox.hang_up(link, why.to_owned());
@@ -117,12 +140,13 @@ impl Leading {
         self.vote
     }
 
-    /// The epoch, once a quorum follows and the node leads.
+    /// Returns the epoch if the leader is established and the node accepts requests.
     pub fn serving_epoch(&self) -> Option<u32> {
         matches!(self.service, Service::Serving).then(|| self.leader.epoch())
     }
 
-    /// See [`Leader::is_dispensable`].
+    /// Returns whether the followers would form a working quorum without this member. See
+    /// [`Leader::is_dispensable`].
     pub fn is_dispensable(&self, patience: Duration, now: Now) -> bool {
         self.leader.is_dispensable(patience, now.mono)
     }
@@ -139,6 +163,7 @@ impl Leading {
         SyncSource::Leader(&mut self.leader)
     }
 
+    /// Fills in the fields of `status` that apply to a leader.
     pub fn describe(&self, status: &mut MemberStatus, cx: &Context) {
         status.leader = Some(cx.config.me);
         status.epoch = self.leader.epoch();
@@ -164,7 +189,8 @@ impl Leading {
     }
 
     pub fn handle_client(&mut self, input: Input, cx: &mut Context, now: Now) {
-        // A closed connection proposes nothing, so it need not wait.
+        // Any other input may result in a proposal, which a paused leader must not make. A closed connection
+        // proposes nothing, so it is handled immediately.
         if self.leader.is_paused() && !matches!(input, Input::Gone { .. }) {
             self.delayed_inputs.push_back(input);
         } else {
@@ -190,7 +216,8 @@ impl Leading {
         self.handle(input, now);
     }
 
-    /// Passes an ACK to the protocol. The rest is for the metrics: the ACK's latency, and the end of a synchronization.
+    /// Passes an ACK to the ZAB leader. Also updates the metrics for ACK latency and for completed
+    /// synchronizations.
     fn handle_ack(&mut self, link: LinkId, packet: Packet, cx: &mut Context, now: Now) {
         let sync_before = self.leader.sync_of(link);
         if let Some((server, previous)) = self.leader.acked(link) {
@@ -204,13 +231,16 @@ impl Leading {
         }
     }
 
-    /// The local log is durable up to `upto`, which counts as the leader's own acknowledgement.
+    /// Called when the local log is durable up to `upto`. This is the leader's own acknowledgement, and
+    /// counts towards the quorum like a follower's.
     pub fn logged(&mut self, previous: Zxid, upto: Durable<Zxid>, cx: &mut Context, now: Now) {
         cx.node.handle_acknowledged(cx.config.me, previous, *upto.get(), now);
         self.handle(LeaderInput::Logged(upto), now);
     }
 
-    /// A voter is looking for a leader, so it does not follow this one.
+    /// Called when a voter reports that it is LOOKING, and therefore does not follow this leader. If that
+    /// voter helped to elect this member, the leader may stop waiting for a quorum
+    /// (`leader.maxTimeToWaitForEpoch`).
     pub fn voter_is_looking(&mut self, voter: ServerId, cx: &Context, now: Now) {
         if self.leader.voter_looks(voter, now.mono) {
             cx.node.note(&Event::LeftByVoter);
@@ -220,10 +250,11 @@ impl Leading {
     pub fn timeout(&mut self, cx: &mut Context, now: Now) {
         self.leader.timeout(now.mono);
         if self.hold_ends(cx).is_some_and(|end| now.mono >= end) {
-            cx.node.abandon_hold("a follower needs a snapshot before this server can lead", now);
+            cx.node.abandon_hold("a follower needs a snapshot before this server can start leading", now);
         }
-        // A full turn of the node may expire sessions. A paused leader must not propose that, and a session must not
-        // expire while a learner's report that it is alive is still in the backlog.
+        // `handle_timeout` may expire sessions, whereas `catch_up` proposes nothing. A paused leader must not
+        // propose closing a session. Nor may a session expire while the backlog may still contain a learner's
+        // report that its client is alive.
         if self.leader.is_paused() || self.touches.has_work() {
             cx.node.catch_up(now);
         } else {
@@ -232,9 +263,12 @@ impl Leading {
     }
 
     pub fn poll_timeout(&self, cx: &Context) -> Instant {
+        // A deadline in the past requests another call immediately.
         if self.touches.has_work() || cx.node.is_behind() {
             Instant::default()
         } else if self.leader.is_paused() {
+            // The node's timers cannot run during a pause, so their deadlines would stay in the past and
+            // cause a busy loop.
             self.leader.poll_timeout()
         } else {
             let next = self.leader.poll_timeout().min(cx.node.poll_timeout());
@@ -242,16 +276,17 @@ impl Leading {
         }
     }
 
-    /// When the held connections have to be closed for the sake of a snapshot: see [`SNAPSHOT_WAIT`].
+    /// Returns when the client connections kept through the election must be closed so that a snapshot can be
+    /// sent. See [`SNAPSHOT_WAIT`].
     fn hold_ends(&self, cx: &Context) -> Option<Instant> {
         let Service::Synchronizing { since } = self.service else { return None };
         (cx.node.is_holding() && cx.outbox.next_blocked().is_some()).then(|| since + SNAPSHOT_WAIT)
     }
 }
 
-/// Outputs of the node and of the protocol.
+/// Outputs of the node and of the ZAB leader.
 impl Leading {
-    /// Carries out all pending outputs. Returns whether there were any.
+    /// Handles all pending outputs. Returns whether there were any, or the reason why the role must end.
     pub fn process_outputs(&mut self, cx: &mut Context, now: Now) -> Result<bool, RoleEnd> {
         self.report_electorate(cx);
         let mut progressed = self.forward_node_outputs(cx, now);
@@ -259,6 +294,8 @@ impl Leading {
             progressed = true;
             self.carry_out(output, cx, now)?;
         }
+        // The node applies a long history in several steps, so it may finish well after the leader was
+        // established.
         if matches!(self.service, Service::CatchingUp { .. }) && !cx.node.is_behind() {
             progressed = true;
             self.begin_service(cx, now)?;
@@ -270,24 +307,29 @@ impl Leading {
         }
     }
 
-    /// Tells the node how recently a quorum has followed this leader, and how far each learner has reported.
+    /// Passes two things to the node: the last time at which a quorum confirmed this leader, and how current
+    /// each learner's session reports are.
     fn record_contact(&mut self, cx: &mut Context, now: Now) {
+        // The lease limits how long this member may keep sending to its clients after it was last known to
+        // have a quorum.
         if let Some(confirmed) = self.leader.confirmed() {
             cx.node.renew_lease(Contact::confirmed_at(confirmed));
         }
         while let Some((learner, asked)) = self.leader.pop_response() {
-            // A learner names its active sessions only twice a tick, and not in every answer.
+            // `asked` is when the answered ping was sent. A learner lists its active sessions only twice per
+            // tick, not in every ping reply, so its reports are complete only up to half a tick before that.
             let complete_until = asked.and_then(|asked| asked.checked_sub(cx.config.tick / 2));
             cx.node.record_report(learner, Report { complete_until, answered: now.mono });
         }
     }
 
-    /// Renews a bounded number of the sessions that learners have reported.
+    /// Renews a limited number of the sessions that learners have reported as active.
     pub fn renew_sessions(&mut self, cx: &mut Context, now: Now) {
         self.touches.step(&mut cx.node, now);
     }
 
-    /// The node accepts a reconfiguration only if a quorum of the new voters is in sync, so it needs to know who is.
+    /// Reports the set of synchronized followers to the node if it has changed. The node accepts a
+    /// reconfiguration only if a quorum of the new voters is in sync.
     fn report_electorate(&mut self, cx: &mut Context) {
         let electorate = Some(self.leader.electorate());
         if !self.leader.is_serving() || self.reported_electorate == electorate {
@@ -304,7 +346,8 @@ impl Leading {
         });
     }
 
-    /// Passes what the node has admitted to the learners and to the log. Returns whether there was anything.
+    /// Passes the node's new proposals, syncs and session revalidations to the ZAB leader, and submits the
+    /// proposals to the local log. Returns whether there were any.
     fn forward_node_outputs(&mut self, cx: &mut Context, now: Now) -> bool {
         cx.node.take_appends(&mut self.proposals);
         cx.node.take_syncs(&mut self.syncs);
@@ -312,13 +355,19 @@ impl Leading {
         let progressed =
             !self.proposals.is_empty() || !self.syncs.is_empty() || !self.revalidations.is_empty();
         for proposal in self.proposals.drain(..) {
+            // The leader does not wait for its own disk before it sends a proposal, so that all members sync
+            // in parallel. This is safe because its own acknowledgement counts only once the append is
+            // durable (see `logged`). `propose` returns false if this member may no longer propose, and the
+            // transaction must then not be logged either.
             if self.leader.propose(&proposal, now.mono) {
                 cx.outbox.disk(DiskOp::Append(proposal));
             }
         }
-        // One step may admit many queued requests, so a sync need not follow the last of these proposals. It names the
-        // proposal that it follows.
+        // The node may accept many queued requests in one step, so a sync does not necessarily come after the
+        // last of these proposals. `after` is the zxid that must be committed before the sync is answered.
         for (origin, after) in self.syncs.drain(..) {
+            // A linearizable sync also waits until a quorum has confirmed that this member is still the
+            // leader.
             if cx.config.replica.linearizable_sync {
                 self.leader.sync(origin, after, now.mono);
             } else {
@@ -332,6 +381,8 @@ impl Leading {
     }
 
     fn carry_out(&mut self, output: LeaderOutput, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+        // Requests are validated against the tree, so they must wait until it contains the whole history.
+        // `begin_service` replays them in order.
         if let Service::CatchingUp { requests } = &mut self.service
             && matches!(output, LeaderOutput::Request { .. } | LeaderOutput::Revalidate { .. })
         {
@@ -343,10 +394,16 @@ impl Leading {
                 self.sync_source().send(link, item, &mut cx.node, &mut cx.outbox, now)
             }
             LeaderOutput::Hangup { link, why } => cx.outbox.hang_up(link, why),
+            // The ZAB leader sends LEADERINFO only once `acceptedEpoch` is durable, so it cannot propose the
+            // same epoch again after a restart. It becomes established only once `currentEpoch` is durable,
+            // like every other member of its quorum.
             LeaderOutput::PersistAccepted(epoch) => cx.outbox.disk(DiskOp::Accepted(epoch)),
             LeaderOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::Current(epoch)),
+            // The learner's last zxid is older than the transactions kept in memory. The log on disk
+            // determines whether it gets DIFF, TRUNC or SNAP.
             LeaderOutput::FindInLog { link, zxid } => cx.outbox.disk(DiskOp::Find { link, zxid }),
             LeaderOutput::Established { .. } => self.established(cx, now)?,
+            // A quorum has logged every transaction up to this zxid.
             LeaderOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
             LeaderOutput::SyncConfirmed => cx.node.sync_confirmed(now),
             LeaderOutput::Request { link, server, request, auth } => {
@@ -362,17 +419,21 @@ impl Leading {
                 cx.propose_config(&ensemble);
             }
             LeaderOutput::NewConfig { ensemble, active: true, designated } => {
-                // If the role has to end, the protocol says so with a `StepDown` of its own.
+                // `ends_role` is ignored here. If the role has to end, the ZAB leader emits `StepDown`
+                // itself.
                 self.designated = cx.activate_config(&ensemble, Some(cx.config.me), designated).designated;
-                // A report that was made while this output was queued still has the configuration as only proposed, and
-                // the node would refuse every further reconfiguration.
+                // Force a new report. One that was made while this output was queued still shows the
+                // configuration as proposed, which would make the node reject every further reconfiguration.
                 self.reported_electorate = None;
             }
             LeaderOutput::HandedOver { .. } => {
-                // Everything is committed. Clients get their replies now, in case their connections are not held.
+                // Every proposal is committed at this point. Send the replies now, because the client
+                // connections may be closed when the role ends.
                 cx.node.finish(now);
                 cx.transfer.answer(Ok(()), &mut cx.outbox);
             }
+            // The transfer has failed, and this member is still the leader. It resumes writes unless it is
+            // shutting down.
             LeaderOutput::Kept(why) => {
                 cx.transfer.answer(Err(why), &mut cx.outbox);
                 if cx.transfer.is_stopping() {
@@ -386,34 +447,43 @@ impl Leading {
         Ok(())
     }
 
-    /// A quorum has acknowledged NEWLEADER. This member's whole history is committed now, and broadcast begins.
+    /// Called when a quorum has acknowledged NEWLEADER. This commits the leader's whole history and starts
+    /// the broadcast phase.
     fn established(&mut self, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
-        // Members that start later join the leader and epoch that a quorum reports to them.
+        // From now on, notifications contain the new epoch. A member that starts later joins the leader and
+        // epoch that a quorum reports to it.
         let vote = Vote { leader: cx.config.me, peer_epoch: i64::from(self.leader.epoch()), ..self.vote };
         cx.election.settle(PeerState::Leading, vote);
         self.service = Service::CatchingUp { requests: Vec::new() };
+        // A node that kept its clients connected has not applied the uncommitted end of its log. Those
+        // transactions are committed now, so it can apply them.
         cx.node.release_hold(now);
         if cx.node.is_behind() { Ok(()) } else { self.begin_service(cx, now) }
     }
 
-    /// The tree shows the whole history, so new requests can be checked against it.
+    /// Starts to accept requests. Called once the tree contains the whole history, so that requests can be
+    /// validated against it.
     fn begin_service(&mut self, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+        // Applying the end of the log may have revealed a digest mismatch. Proposals based on a wrong tree
+        // would spread the error to every member.
         if cx.node.divergence().is_some() {
             return Err(RoleEnd::CannotPropose(CannotPropose::Diverged));
         }
 
         let epoch = self.leader.epoch();
         cx.node.lead(epoch, now);
+        // Snapshots that were waiting for the end of the history can be sent now.
         self.sync_source().send_due_snapshots(&mut cx.node, &mut cx.outbox, now);
-        // After a promotion, clients may have seen zxids of the old site that never arrived here. Members refuse such a
-        // client until they have a greater zxid themselves, so a generation begins with an empty transaction.
+        // After a site promotion, clients may have seen zxids from the old site that never reached this one.
+        // A server rejects a client that has seen a higher zxid than its own. A generation therefore starts
+        // with an empty transaction, whose zxid is higher than any from the old site.
         let last = *cx.promises.last.get();
         if cx.second_site.get().is_some_and(|sites| last.epoch() < sites.generation().first_epoch()) {
             cx.node.propose_empty(now);
         }
-        // The node ignored reports while it was not leading.
+        // The node ignores this report unless it is leading, so the report must be repeated now.
         self.reported_electorate = None;
-        report(cx, epoch, cx.config.leader_serves, "a quorum follows");
+        report(cx, epoch, cx.config.leader_serves, "a quorum has synchronized; the leader is established");
         self.report_electorate(cx);
         if let Service::CatchingUp { requests } = std::mem::replace(&mut self.service, Service::Serving) {
             for request in requests {
@@ -424,33 +494,38 @@ impl Leading {
     }
 }
 
-/// Giving the leadership away.
+/// Transferring the leadership.
 impl Leading {
-    /// Pauses writes and begins a transfer. The outcome arrives later, as an output of the protocol.
+    /// Pauses writes and starts a leadership transfer. The ZAB leader reports the outcome later, as one of
+    /// its outputs.
     pub fn hand_over(&mut self, to: Option<ServerId>, now: Now) -> Result<(), String> {
         self.leader.hand_over(to, now.wall_ms, now.mono)
     }
 
-    /// The leader's part of a planned switch of sites. Returns true if the next generation has begun.
+    /// Advances a planned switch to the standby site, if one was requested. Returns true if the switch has
+    /// happened and the next generation has started.
     pub fn advance_site_switch(&mut self, cx: &mut Context, now: Now) -> bool {
         let Some(sites) = cx.second_site.get_mut() else { return false };
         let is_wanted = sites.wants_switch() && self.leader.is_serving();
         let Some(next) = sites.generation().next().filter(|_| is_wanted) else {
-            // No switch was requested, or the request has expired. A transfer to a follower may still keep the pause.
+            // No switch was requested, or the request has expired. The leader stays paused only if a transfer
+            // to a follower is in progress.
             self.leader.resume();
             if !self.leader.is_paused() {
                 self.release_delayed_inputs(cx, now);
             }
             return false;
         };
-        // No write may be lost: writes stop, and the switch waits until the standby site has logged the last commit.
+        // A planned switch must not lose any write. The leader stops accepting writes, waits until all
+        // proposals are committed, and then waits until a majority of the standby site has logged the last
+        // one.
         self.leader.pause();
         let end = Position { epoch: self.leader.epoch(), last: self.leader.committed() };
         let may_switch =
             (self.leader.is_drained() && sites.may_switch(end)) || mutant::on("switch-loses-writes");
         if may_switch {
             sites.enter(next, now.mono);
-            // Clients get their replies now, in case their connections are not held.
+            // Send the replies now, because the client connections may be closed when the role ends.
             cx.node.finish(now);
         }
         may_switch
@@ -470,6 +545,7 @@ fn leader_config(cx: &Context) -> LeaderConfig {
         tick: config.tick,
         init_limit: config.init_limit,
         sync_limit: config.sync_limit,
+        // ZooKeeper's leader pings twice per tick, and the interval must never be longer than that.
         ping_interval: config.ping_interval.min(config.tick / 2),
         silence: config.silence,
         force_snapshot: config.force_snapshot,

@@ -1,6 +1,6 @@
-//! Sessions that learners report as alive, until the leader's node has renewed them.
+//! Queues the sessions that learners report as active ("touches") until the leader's node has renewed them.
 //!
-//! One report can name tens of thousands of sessions, so reports are processed in steps.
+//! One report can list tens of thousands of sessions, so reports are processed in bounded steps.
 
 use crate::limits::TOUCHES_A_STEP;
 use crate::peer::Touch;
@@ -22,9 +22,11 @@ impl TouchBacklog {
         !self.reports.is_empty()
     }
 
-    /// Renews up to [`TOUCHES_A_STEP`] sessions of the oldest report.
+    /// Renews up to [`TOUCHES_A_STEP`] sessions from the oldest report.
     pub fn step(&mut self, node: &mut Node, now: Now) {
         let Some((learner, touches)) = self.reports.front_mut() else { return };
+        // The order within a report does not matter, and taking entries from the end avoids moving the
+        // others.
         let remaining = touches.len().saturating_sub(TOUCHES_A_STEP);
         node.touched(*learner, &touches[remaining..], now);
         touches.truncate(remaining);

@@ -1,5 +1,11 @@
-//! The two points at which a learner protects its data from a leader: before it accepts the leader's history, and before
-//! the disk replaces its own. [`Committed`](crate::replica::member::last_copy::Committed) has the rules.
+//! Protects a learner's data from a leader that may lack committed transactions.
+//!
+//! This happens at two points. Before synchronization starts, the learner checks the leader's history, using
+//! the rules in [`CommittedBound`](crate::replica::member::last_copy::CommittedBound). Before the disk
+//! truncates or replaces the local history, the learner saves a copy of the data that will be removed.
+//!
+//! The disk executes operations in order, so a copy is always finished before the operation that removes the
+//! original starts.
 
 use crate::peer::Position;
 use crate::replica::DiskOp;
@@ -10,18 +16,22 @@ use crate::types::{Instant, LinkId, ServerId, Zxid};
 use crate::zab::Window;
 use std::time::Duration;
 
-/// Decides whether this member may synchronize with the leader that makes `offer`.
+/// Decides whether this member may synchronize with the leader described by `offer`.
 pub(super) fn check_offer(offer: Offer, cx: &mut Context, now: Instant) -> Result<(), Refusal> {
-    // A promotion gives up writes on purpose. The functions below keep the copy.
+    // A site promotion may discard committed writes on purpose, so the leader of a new generation is always
+    // accepted. `preserve_before_promotion` saves a copy of the old history.
     if cx.second_site.unadopted_generation(&cx.promises).is_some() {
         return Ok(());
     }
     match cx.committed.judge(offer, position(cx)) {
         Judgement::Follow => Ok(()),
         Judgement::Restored => {
+            // The restore was the operator's decision, so the member follows the leader. It keeps a copy
+            // because a restore can only be inferred from the epochs.
             cx.outbox.disk(DiskOp::Copy(*cx.promises.last.get()));
             Ok(())
         }
+        // During the grace period the role ends, but no error is logged and no copy is made.
         Judgement::Retry(refusal) if !cx.committed.has_doubted(offer.epoch, patience(cx), now) => {
             Err(refusal)
         }
@@ -29,8 +39,8 @@ pub(super) fn check_offer(offer: Offer, cx: &mut Context, now: Instant) -> Resul
     }
 }
 
-/// Checks the epoch in the leader's LEADERINFO. The protocol rejects an outdated one too, but only this tells the operator
-/// that the ensemble has lost data.
+/// Checks the epoch in the leader's LEADERINFO packet. The ZAB learner also rejects an outdated epoch, but
+/// only this check warns the operator that the ensemble has lost data.
 pub(super) fn check_epoch(
     leader: ServerId,
     epoch: u32,
@@ -47,22 +57,26 @@ fn position(cx: &Context) -> Position {
     Position { epoch: *cx.promises.current.get(), last: *cx.promises.last.get() }
 }
 
-/// How long a leader may seem to lack transactions before that is reported.
+/// Returns how long a leader may appear to lack transactions before this is reported.
 fn patience(cx: &Context) -> Duration {
     cx.config.tick * cx.config.init_limit
 }
 
 fn refuse(refusal: Refusal, cx: &mut Context) -> Result<(), Refusal> {
-    // The member meets the same leader again after every tick. One error and one copy are enough.
+    // The member finds the same leader again once per tick, so only the first refusal logs an error and makes
+    // a copy.
     if cx.committed.refuse(refusal) {
         cx.outbox.push(MemberOutput::Warning(Warning::Refused(refusal)));
-        // The refusal is not stored. After a restart the other history may no longer be recognizable as foreign.
+        // The refusal is kept only in memory. After a restart, the member may no longer be able to detect
+        // that the leader's history is unrelated, and would then overwrite its own. The copy preserves the
+        // data in that case.
         cx.outbox.disk(DiskOp::Copy(*cx.promises.last.get()));
     }
     Err(refusal)
 }
 
-/// Has the disk remove the transactions after `to`, and saves them first. `recent` is the end of the log.
+/// Asks the disk to save the transactions after `to` and then to remove them from the log. `recent` holds the
+/// last transactions of the log.
 pub(super) fn truncate_log(to: Zxid, recent: &Window, cx: &mut Context) {
     if !preserve_before_promotion(cx) {
         save_tail(to, recent, cx);
@@ -71,16 +85,19 @@ pub(super) fn truncate_log(to: Zxid, recent: &Window, cx: &mut Context) {
     cx.outbox.disk(DiskOp::Truncate(to));
 }
 
-/// Has the disk replace all data with the snapshot from `link`, whose leader has `epoch`, and first saves what may exist nowhere else.
+/// Asks the disk to replace all data with the snapshot received on `link`, after saving any data that may
+/// exist nowhere else. `epoch` is the leader's epoch.
 pub(super) fn install_snapshot(link: LinkId, epoch: u32, recent: &Window, cx: &mut Context) {
     if !preserve_before_promotion(cx) {
         let committed = cx.committed.upto();
         if committed > Zxid::ZERO && *cx.promises.current.get() == 0 {
-            // A standalone server wrote this data. Nothing shows whether the ensemble grew out of it, so all of it is kept.
+            // A standalone server wrote this data. There is no way to tell whether the ensemble's history
+            // includes it, so all of it is copied.
             cx.outbox.disk(DiskOp::Copy(*cx.promises.last.get()));
         } else {
-            // After one election `check_offer` proves that the snapshot has the committed transactions. After two or
-            // more, a restored or foreign history can look just like one that has moved on.
+            // If the leader is at most one epoch ahead, `check_offer` has shown that the snapshot contains
+            // the committed transactions. If it is two or more epochs ahead, a restored or unrelated history
+            // is indistinguishable from one that has simply advanced, so a copy is made as a precaution.
             let own = position(cx);
             if cx.config.record_commits && committed > Zxid::ZERO && epoch.saturating_sub(own.epoch) >= 2 {
                 cx.outbox.disk(DiskOp::CopyIfPossible(own.last));
@@ -92,8 +109,8 @@ pub(super) fn install_snapshot(link: LinkId, epoch: u32, recent: &Window, cx: &m
     cx.outbox.disk(DiskOp::Install { link });
 }
 
-/// Copies the whole history if it belongs to an earlier generation, and returns whether it did. The promoted site may
-/// lack any number of writes that were acknowledged to clients.
+/// Copies the whole history if it belongs to an earlier generation, and returns whether it did so. The
+/// promoted site may lack any number of writes that were acknowledged to clients.
 fn preserve_before_promotion(cx: &mut Context) -> bool {
     let has_data = *cx.promises.last.get() > Zxid::ZERO;
     let Some(generation) = cx.second_site.unadopted_generation(&cx.promises).filter(|_| has_data) else {
@@ -103,6 +120,7 @@ fn preserve_before_promotion(cx: &mut Context) -> bool {
     true
 }
 
+/// Asks the disk to save those transactions in `recent` that come after the zxid `after`.
 fn save_tail(after: Zxid, recent: &Window, cx: &mut Context) {
     let tail: Vec<_> = recent.after(after).cloned().collect();
     if !tail.is_empty() {

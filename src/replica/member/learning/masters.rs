@@ -1,23 +1,24 @@
-//! Chooses the *master* of a learner: the member that it connects to.
+//! Chooses the *master* of a learner, which is the member that it connects to.
 //!
-//! A follower's master is the leader. With `observerMasterPort`, an observer connects to a follower instead, which takes
-//! load off the leader.
+//! A follower's master is always the leader. If `observerMasterPort` is set, an observer connects to a
+//! follower instead, which reduces the load on the leader.
 
 use crate::replica::member::context::Context;
 use crate::types::ServerId;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// What a member remembers from one attempt at learning to the next.
+/// Remembers which masters were tried, from one attempt to follow a leader to the next.
 #[derive(Debug, Default)]
 pub struct Masters {
-    /// The voters that an observer has not tried in this pass, in the order in which it will.
+    /// The voters that an observer has not tried yet in the current pass, in the order in which it will try
+    /// them.
     untried: VecDeque<ServerId>,
-    /// The master of the last attempt, if that attempt ended before this member served clients.
+    /// The master of the previous attempt, if that attempt ended before synchronization had finished.
     failed: Option<ServerId>,
 }
 
-/// Whom to connect to, and how long to wait first.
+/// The member to connect to, and how long to wait before connecting.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Choice {
     pub master: ServerId,
@@ -37,17 +38,18 @@ impl Masters {
         if !cx.config.relays {
             return Choice { master: leader, pause: cx.random.pause(cx.config.reconnect_delay) };
         }
-        // One member of a standby site learns from the leader and the others learn from that member, so that each
-        // transaction travels between the sites only once.
+        // In a standby site, one member connects to the leader and relays to the others, so that each
+        // transaction is sent between the sites only once.
         if let Some(sites) = cx.second_site.get().filter(|sites| sites.stands_by()) {
             return Choice { master: sites.relay(self.failed).unwrap_or(leader), pause: Duration::ZERO };
         }
         let active = cx.membership.active();
+        // A reconfiguration may have removed a voter since the pass started.
         self.untried.retain(|id| active.votes(*id));
         let mut pause = Duration::ZERO;
         if self.untried.is_empty() {
-            // A new pass. The random order spreads the observers over the followers. The leader comes last, in case no
-            // follower relays.
+            // Start a new pass over the voters. The random order spreads the observers over the followers.
+            // The leader comes last, as a fallback in case no follower is relaying.
             pause = cx.random.pause(cx.config.reconnect_delay);
             let mut followers: Vec<ServerId> =
                 active.voters().iter().copied().filter(|id| *id != leader).collect();

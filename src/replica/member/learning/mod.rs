@@ -1,12 +1,23 @@
-//! The phase in which a member follows a leader, as a follower or as an observer.
+//! The phase in which a member is a learner, that is, a follower or an observer.
 //!
-//! The protocol's [`Learner`] checks the leader's packets and decides when to acknowledge. [`Learning`] carries the
-//! messages between it, the node, the disk and the links.
+//! The ZAB state machine, [`Learner`], validates the leader's packets and decides when to acknowledge them.
+//! [`Learning`] passes messages between it, the node, the disk and the network. The member that a learner
+//! connects to is called its *master*. This is the leader, except for an observer that connects to a relaying
+//! follower.
+//!
+//! A learner goes through the phases of ZAB in this order:
+//!
+//! 1. Discovery: it receives the new epoch in LEADERINFO, writes it as `acceptedEpoch`, and then sends
+//!    ACKEPOCH with its `currentEpoch` and last zxid.
+//! 2. Synchronization: it receives DIFF, TRUNC or SNAP, the missing transactions, and NEWLEADER. It writes
+//!    the history and then `currentEpoch`, and acknowledges NEWLEADER once both are durable.
+//! 3. Broadcast: after UPTODATE, it serves clients. A follower acknowledges each proposal once it is durable
+//!    in its log.
 //!
 //! # Invariants
 //!
-//! * A proposal is logged only if the node could decode it.
-//! * The protocol sees DIFF, TRUNC or SNAP only after [`leader_check`] has accepted the leader.
+//! * A proposal is logged only after the node has decoded it successfully.
+//! * DIFF, TRUNC and SNAP are passed to the ZAB learner only after [`leader_check`] has accepted the leader.
 
 mod leader_check;
 mod masters;
@@ -30,16 +41,18 @@ use masters::Choice;
 use std::time::Duration;
 use uplink::{Due, Uplink};
 
-/// How far the node is in this role.
+/// The progress of a learner towards serving clients.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Service {
+    /// Connecting, discovery or synchronization: UPTODATE has not arrived yet.
     Synchronizing,
-    /// UPTODATE has arrived, and the node applies the history that it postponed for the sake of its held clients.
+    /// UPTODATE has arrived. The node is applying the transactions that it postponed while it kept its
+    /// clients connected through the election.
     CatchingUp,
     Serving,
 }
 
-/// One attempt to follow a leader, from the first dial to the end of the role.
+/// One attempt to follow a leader, from the first connection attempt to the end of the role.
 #[derive(Debug)]
 pub(super) struct Learning {
     learner: Learner,
@@ -48,20 +61,23 @@ pub(super) struct Learning {
     is_observer: bool,
     uplink: Uplink,
     service: Service,
-    /// What the previous role had established. It counts until this leader has confirmed something newer.
+    /// The last confirmed contact with a leader in an earlier role. The lease on client output is based on it
+    /// until the new leader confirms a later one.
     earlier_contact: Contact,
-    /// When the last packet of the master arrived.
+    /// When the last packet from the master arrived.
     last_packet: Instant,
-    /// The end of the log when the role began. What the leader replaces of it is saved from here.
+    /// The last transactions of the log when the role started. If the leader makes this member discard any of
+    /// them, they are saved to a file from here.
     initial_window: Window,
-    /// The role that a reconfiguration has assigned to this member for the time after this one.
+    /// The next role of this member, if a reconfiguration has assigned one.
     designated: Option<Appointment>,
-    /// A buffer for the node's outputs. It is empty between calls, and kept to avoid an allocation per request.
+    /// A buffer for the node's outputs. It is empty between calls, and is kept to avoid an allocation per
+    /// request.
     to_leader: Vec<ToLeader>,
 }
 
 impl Learning {
-    /// Begins to connect to the leader of `appointment`, or to a follower that relays for it.
+    /// Starts to connect to the elected leader, or to a relaying follower.
     pub fn begin(
         appointment: Appointment,
         window: Window,
@@ -79,7 +95,7 @@ impl Learning {
         };
         let learner = Learner::new(learner_config(is_observer, cx), cx.promises, window.clone(), now.mono);
         let epoch = *cx.promises.current.get();
-        let why = "elected".into();
+        let why = "a leader was elected; connecting to synchronize".into();
         cx.report(RoleChange {
             role: role(is_observer),
             leader: Some(vote.leader),
@@ -102,7 +118,7 @@ impl Learning {
         }
     }
 
-    /// Closes the links to the observers and to the master.
+    /// Ends the role, and closes the links to the master and to any observers.
     pub fn end(self, why: &str, cx: &mut Context) -> Inheritance {
         for link in self.learner.observers().into_iter().chain([self.uplink.link()]) {
             cx.outbox.hang_up(link, why.to_owned());
@@ -120,13 +136,17 @@ impl Learning {
         role(self.is_observer)
     }
 
-    /// The leader and its epoch, once this member serves clients.
+    /// Returns the leader and its epoch if this member is serving clients.
     pub fn serving_under(&self) -> Option<(ServerId, u32)> {
         self.is_serving().then(|| (self.vote.leader, self.learner.epoch()))
     }
 
-    /// The epoch, if this member serves clients and can keep them when the role ends. Other leaders than Oxkeeper's do not
-    /// record the sessions that move, so that a connection might belong to a client that has left.
+    /// Returns the epoch if this member is serving clients and may keep their connections open when the role
+    /// ends.
+    ///
+    /// This requires an Oxkeeper leader. A ZooKeeper leader does not log when a session moves to another
+    /// server, so a connection that stayed open might belong to a client that has already reconnected
+    /// elsewhere.
     pub fn holdable_epoch(&self) -> Option<u32> {
         (self.is_serving() && self.learner.has_native_leader()).then(|| self.learner.epoch())
     }
@@ -135,22 +155,23 @@ impl Learning {
         self.service == Service::Serving
     }
 
-    /// Whether this member serves clients, and `link` leads to its master.
+    /// Returns whether this member is serving clients and `link` is the link to its master.
     pub fn serves_through(&self, link: LinkId) -> bool {
         self.is_serving() && self.uplink.link() == link
     }
 
-    /// The master, as long as it has not let this member serve.
+    /// Returns the master if synchronization with it has not finished yet.
     pub fn unproven_master(&self) -> Option<ServerId> {
         (self.service == Service::Synchronizing).then(|| self.uplink.master())
     }
 
-    /// Whether packets arrive from the leader itself, and not through a relay.
+    /// Returns whether packets have arrived directly from the leader, rather than through a relaying
+    /// follower.
     pub fn hears_leader_directly(&self) -> bool {
         self.uplink.has_received() && !self.uplink.is_relayed()
     }
 
-    /// The link to the master, while the disk installs the snapshot that came over it.
+    /// Returns the link to the master while the disk is installing a snapshot received on it.
     pub fn installing(&self) -> Option<LinkId> {
         self.learner.is_installing().then(|| self.uplink.link())
     }
@@ -159,6 +180,7 @@ impl Learning {
         SyncSource::Relay(&mut self.learner)
     }
 
+    /// Fills in the fields of `status` that apply to a learner.
     pub fn describe(&self, status: &mut MemberStatus) {
         status.leader = Some(self.vote.leader);
         status.master = Some(self.uplink.master());
@@ -175,16 +197,20 @@ impl Learning {
         self.learner.handle(input, now.mono);
     }
 
-    /// Ends the role if the elected leader, which has not answered yet, turns out to support another candidate.
+    /// Ends the role if the elected leader has not responded yet and `note` shows that it votes for another
+    /// candidate.
     ///
-    /// Members conclude an election independently. One may elect a candidate just before a better vote reaches that
-    /// candidate, which then follows another member and never opens its quorum port.
+    /// Each member decides on its own that an election is over. This member may have elected a candidate just
+    /// before that candidate received a better vote. The candidate then follows another member and never
+    /// opens its quorum port.
     pub fn check_notification(&self, from: ServerId, note: &Notification) -> Result<(), RoleEnd> {
         if mutant::on("wrong-leader-kept") {
             return Ok(());
         }
-        // Within a round a member's vote only improves, starting from itself. A vote for another candidate is therefore
-        // final, unless it is left over from an earlier round. A leader that a reconfiguration designated has no round.
+        // A member starts each round by voting for itself, and only ever switches to a better candidate. Once
+        // it votes for another member, it cannot win that round any more. Notifications from an earlier round
+        // prove nothing. The check is also skipped for a leader designated by a reconfiguration, whose round
+        // number is -1.
         let is_current = (0..=note.election_epoch).contains(&self.vote.election_epoch);
         if from == self.vote.leader && !self.uplink.has_received() && note.leader != from && is_current {
             return Err(RoleEnd::WrongLeader { elected: from, supports: note.leader });
@@ -210,11 +236,13 @@ impl Learning {
             MemberInput::LinkAccepted { link, .. } if self.learner.serves_observers() => {
                 LearnerInput::ObserverLinked { link }
             }
+            // The peer takes this member for the leader or for a relay, which it is not.
             MemberInput::LinkAccepted { link, .. } => {
-                cx.outbox.hang_up(link, format!("{} leads", self.vote.leader));
+                cx.outbox.hang_up(link, format!("this member is not the leader; the leader is {}", self.vote.leader));
                 return Ok(());
             }
-            // Any other link belongs to an observer, or to an earlier attempt. The protocol ignores the latter.
+            // Any other link belongs to an observer or to an earlier connection attempt. The ZAB learner
+            // ignores links that it does not know.
             MemberInput::Packet { link, packet } => LearnerInput::Observer { link, packet },
             MemberInput::Progress { link } => LearnerInput::ObserverMoves { link },
             MemberInput::LinkDown { link, .. } => {
@@ -227,13 +255,17 @@ impl Learning {
         Ok(())
     }
 
-    /// A packet from the master.
+    /// Handles a packet from the master.
     fn handle_packet(&mut self, packet: Packet, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
-        // A relay may still be in an earlier epoch than the leader.
+        // The epoch is checked only if it comes from the leader itself, because a relaying follower may still
+        // be in an earlier epoch.
         if packet.kind == PacketKind::LeaderInfo && !self.uplink.is_relayed() {
             leader_check::check_epoch(self.vote.leader, packet.zxid.epoch(), cx, now.mono)
                 .map_err(RoleEnd::Refused)?;
         }
+        // ZAB has a learner accept the leader's history unconditionally, and TRUNC and SNAP remove local
+        // data. This is the last point at which the member can refuse a leader that lacks committed
+        // transactions.
         if self.service == Service::Synchronizing
             && let Some(offer) = self.offer_in(&packet)
         {
@@ -241,7 +273,8 @@ impl Learning {
         }
         self.uplink.packet_received();
         self.last_packet = now.mono;
-        // The metrics include the time that a relay spends on passing the packet to its observers.
+        // The metrics include the time that a relaying follower spends forwarding the packet to its
+        // observers.
         let relay_work = match packet.kind {
             _ if !self.learner.serves_observers() => None,
             PacketKind::Proposal => Some(Work::RelayProposal),
@@ -258,17 +291,18 @@ impl Learning {
         Ok(())
     }
 
-    /// What `packet` reveals about the leader's history, if it is one that begins the synchronization.
+    /// Returns what `packet` reveals about the leader's history, if it is a DIFF, TRUNC or SNAP packet.
     fn offer_in(&self, packet: &Packet) -> Option<Offer> {
         let ends_at = match packet.kind {
             PacketKind::Diff => None,
-            // A relay may lag, so its zxid says nothing about the leader's history.
+            // A relaying follower may lag, so its zxid does not show where the leader's history ends.
             PacketKind::Trunc | PacketKind::Snap => Some(packet.zxid).filter(|_| !self.uplink.is_relayed()),
             _ => return None,
         };
         Some(Offer { leader: self.vote.leader, epoch: self.learner.epoch(), ends_at })
     }
 
+    /// Called when the link to the master is lost. Schedules another connection attempt, or ends the role.
     fn uplink_lost(&mut self, cause: String, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
         cx.outbox.forget(self.uplink.link());
         if self.uplink.schedule_retry(cx.config.dial_retry, now.mono) {
@@ -293,6 +327,8 @@ impl Learning {
     }
 
     pub fn poll_timeout(&self, cx: &Context) -> Instant {
+        // A deadline in the past requests another call immediately, so that the node can keep applying
+        // commits.
         if cx.node.is_behind() {
             return Instant::default();
         }
@@ -301,15 +337,16 @@ impl Learning {
     }
 }
 
-/// Outputs of the node and of the protocol.
+/// Outputs of the node and of the ZAB learner.
 impl Learning {
-    /// Carries out all pending outputs. Returns whether there were any.
+    /// Handles all pending outputs. Returns whether there were any, or the reason why the role must end.
     pub fn process_outputs(&mut self, cx: &mut Context, now: Now) -> Result<bool, RoleEnd> {
         let mut progressed = self.forward_requests(cx);
         while let Some(output) = self.learner.poll_output() {
             progressed = true;
             self.carry_out(output, cx, now)?;
         }
+        // The node applies a long history in several steps, so it may finish well after UPTODATE arrived.
         if self.service == Service::CatchingUp && cx.node.has_caught_up() {
             progressed = true;
             self.serve(cx, now);
@@ -317,14 +354,19 @@ impl Learning {
         if self.is_serving() {
             cx.node.renew_lease(self.contact(cx));
         }
-        // A member that abstains has asked for a snapshot, and its tree may differ until that is installed.
+        // A divergence ends the role, unless the member is already abstaining. In that case it has asked for
+        // a snapshot, and its tree is expected to be wrong until the snapshot is installed.
         match cx.node.divergence().filter(|_| !cx.history.abstains()) {
             Some(divergence) => Err(RoleEnd::Diverged(Box::new(divergence.clone()))),
             None => Ok(progressed),
         }
     }
 
+    /// Returns the last known contact with the leader, which limits how long this member may keep sending to
+    /// its clients.
     fn contact(&self, cx: &Context) -> Contact {
+        // An Oxkeeper leader confirms that it still has a quorum. A ZooKeeper leader does not, so the arrival
+        // of its last packet is the best evidence available.
         if self.learner.has_native_leader() {
             self.learner.confirmed().map_or(self.earlier_contact, Contact::confirmed_at)
         } else {
@@ -332,7 +374,7 @@ impl Learning {
         }
     }
 
-    /// Sends the requests of this member's clients to the leader. Returns whether there were any.
+    /// Forwards the requests of this member's clients to the leader. Returns whether there were any.
     fn forward_requests(&mut self, cx: &mut Context) -> bool {
         cx.node.take_to_leader(&mut self.to_leader);
         let progressed = !self.to_leader.is_empty();
@@ -348,11 +390,21 @@ impl Learning {
     fn carry_out(&mut self, output: LearnerOutput, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
         match output {
             LearnerOutput::Send(packet) => cx.outbox.packet(self.uplink.link(), &packet),
+            // ACKEPOCH is a promise to reject leaders of earlier epochs. That promise must survive a restart,
+            // so the ZAB learner sends it only after this write has completed.
             LearnerOutput::PersistAccepted(epoch) => cx.outbox.disk(DiskOp::Accepted(epoch)),
+            // The disk executes operations in order, so `currentEpoch` becomes durable only after the history
+            // that was appended before it. In the opposite order, a crash could leave the new epoch with an
+            // incomplete history. Elections compare epochs first, so that member could then win against
+            // members that have more transactions.
             LearnerOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::Current(epoch)),
             LearnerOutput::Append(proposal) => self.append(proposal, cx, now)?,
+            // The end of the local log contains proposals that are not part of the leader's history.
             LearnerOutput::Truncate(to) => leader_check::truncate_log(to, &self.initial_window, cx),
             LearnerOutput::Install(_) => {
+                // A snapshot replaces the tree without applying the individual transactions. The node cannot
+                // tell which watch events and replies its clients have missed, so it must close their
+                // connections.
                 cx.node.abandon_hold("this server has received a snapshot from its new leader", now);
                 leader_check::install_snapshot(
                     self.uplink.link(),
@@ -365,6 +417,8 @@ impl Learning {
             LearnerOutput::Serve { .. } => self.up_to_date(cx, now),
             LearnerOutput::Revalidated(revalidation) => cx.node.revalidated(revalidation, now),
             LearnerOutput::Synced => cx.node.synced(now),
+            // Only the leader expires global sessions. The ping reply lists the sessions whose clients were
+            // active on this member, so that the leader renews them.
             LearnerOutput::WantTouches { zxid } => self.learner.pong(zxid, &cx.node.touches(now)),
             LearnerOutput::ConfigSeen(ensemble) => {
                 if cx.propose_config(&ensemble) {
@@ -380,7 +434,8 @@ impl Learning {
             LearnerOutput::HangUp { link, why } => cx.outbox.hang_up(link, why),
             LearnerOutput::FindInLog { link, zxid } => cx.outbox.disk(DiskOp::Find { link, zxid }),
             LearnerOutput::MasterSilent => {
-                // Its election connection looks intact, but the election must not wait for its vote.
+                // The election connection to the master probably still looks intact. Mark the master as lost,
+                // so that the next election does not wait for its vote.
                 if !mutant::on("silent-vote-awaited") {
                     cx.election.lost(self.uplink.master(), now.mono);
                 }
@@ -392,20 +447,26 @@ impl Learning {
     }
 
     fn append(&mut self, proposal: Proposal, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
-        // The node goes first: a record that it cannot decode would make the log unreadable at the next start.
+        // The node decodes the proposal first, because an undecodable record would make the log unreadable at
+        // the next start.
         cx.node.proposed(&proposal, now).map_err(RoleEnd::BadProposal)?;
         if mutant::on("applied-at-proposal") {
             cx.node.handle_committed(proposal.zxid, now);
         }
+        // Observers log proposals too. A follower acknowledges the proposal later, when the disk reports that
+        // it is durable.
         if !(self.is_observer && mutant::on("observer-unlogged")) {
             cx.outbox.disk(DiskOp::Append(proposal));
         }
         Ok(())
     }
 
-    /// UPTODATE has arrived: a quorum has the leader's history, and so does this member.
+    /// Called when UPTODATE arrives. Both a quorum and this member now have the leader's history, so that
+    /// history is committed.
     fn up_to_date(&mut self, cx: &mut Context, now: Now) {
         self.service = Service::CatchingUp;
+        // A node that kept its clients connected has postponed applying the history, because it could still
+        // have been truncated if the leader had failed before it was established.
         cx.node.release_hold(now);
         if cx.node.has_caught_up() {
             self.serve(cx, now);
@@ -416,10 +477,11 @@ impl Learning {
         let epoch = self.learner.epoch();
         cx.node.serve(epoch, now);
         self.service = Service::Serving;
-        // Members that start later join the leader and epoch that a quorum reports to them.
+        // From now on, notifications contain the leader's new epoch. A member that starts later joins the
+        // leader and epoch that a quorum reports to it.
         let state = if self.is_observer { PeerState::Observing } else { PeerState::Following };
         cx.election.settle(state, Vote { peer_epoch: i64::from(epoch), ..self.vote });
-        let why = "the leader is established".into();
+        let why = "synchronized with the leader; serving clients".into();
         cx.report(RoleChange {
             role: self.role(),
             leader: Some(self.vote.leader),
@@ -443,7 +505,7 @@ impl Learning {
         if activation.ends_role { Err(RoleEnd::Reconfigured) } else { Ok(()) }
     }
 
-    /// A relay sends the newest configuration to each observer that connects.
+    /// Updates the configuration that a relaying follower sends to each observer that connects.
     fn update_relayed_config(&mut self, cx: &Context) {
         let text = cx.membership.quorums().newest().text().clone();
         self.learner.set_configuration(cx.membership.active().version(), text);
@@ -456,7 +518,7 @@ fn role(is_observer: bool) -> ServerRole {
 
 fn learner_config(is_observer: bool, cx: &Context) -> LearnerConfig {
     let config = &cx.config;
-    // Observers do not relay, except in a standby site, where all members are observers.
+    // Observers normally do not relay. The exception is the standby site, in which all members are observers.
     let relays = config.relays && (cx.second_site.stands_by() || !cx.membership.observes());
     LearnerConfig {
         me: config.me,
@@ -467,6 +529,8 @@ fn learner_config(is_observer: bool, cx: &Context) -> LearnerConfig {
         sync_limit: config.sync_limit,
         silence: config.silence,
         reconfig: config.replica.reconfig_enabled,
+        // An abstaining member sends the zxid -1 in ACKEPOCH. The leader then does not count it towards the
+        // quorum for the new epoch, and sends it a snapshot.
         relearn: cx.history.abstains(),
         relay: relays.then(|| RelayConfig {
             force_snapshot: config.force_snapshot,

@@ -1,7 +1,9 @@
-//! A learner's link to its master, and the retries until the master answers.
+//! A learner's link to its master (the leader or a relaying follower), including the retries until the master
+//! responds.
 //!
-//! The master may learn the result of the election later than this member. A link that cannot be made, or that closes
-//! before the first packet, is therefore dialled again for a while. Once a packet has arrived, losing the link ends the role.
+//! The master may learn the result of the election later than this member does. If the connection fails, or
+//! closes before the first packet arrives, the learner therefore retries for a limited time. Once a packet
+//! has arrived, losing the link ends the role.
 
 use super::masters::Choice;
 use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES, LEADER_RESIGNED_MS, REDIAL_LEADER_MS};
@@ -12,14 +14,14 @@ use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
-    /// The next attempt begins at this time.
+    /// The next connection attempt starts at the given time.
     Waiting(Instant),
     Dialling,
-    /// Since this time.
+    /// The connection was established at the given time.
     Connected(Instant),
 }
 
-/// What the passing of time means for the link.
+/// The action that a timeout requires.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Due {
     Dial,
@@ -30,21 +32,23 @@ pub(super) enum Due {
 #[derive(Debug)]
 pub(super) struct Uplink {
     master: ServerId,
-    /// The master is a follower that relays, and not the leader.
+    /// Whether the master is a relaying follower rather than the leader.
     is_relayed: bool,
-    /// The link of the latest attempt. No link has the number 0, which is used before the first attempt.
+    /// The link of the latest attempt. Before the first attempt this is 0, which no real link uses.
     link: LinkId,
     state: State,
     has_received: bool,
     attempts: u32,
-    /// The end of `connectToLearnerMasterLimit`. How long a connected master may stay silent is up to `initLimit`.
+    /// When `connectToLearnerMasterLimit` expires. This limits only connecting. After that, `initLimit`
+    /// limits how long the master may take to respond.
     connect_deadline: Instant,
-    /// From this time on, a leader that refuses the connection is not dialled again.
+    /// After this time, a failed connection to the leader is not retried.
     redial_deadline: Instant,
 }
 
 impl Uplink {
-    /// Dials at once, or schedules the first attempt. `is_retry` says that the last role failed with the same master.
+    /// Connects immediately, or schedules the first attempt. `is_retry` is true if the previous role failed
+    /// to synchronize with the same master.
     pub fn open(
         choice: Choice,
         leader: ServerId,
@@ -55,7 +59,8 @@ impl Uplink {
     ) -> Uplink {
         let Choice { master, pause } = choice;
         let ticks = if config.connect_limit == 0 { config.init_limit } else { config.connect_limit };
-        // Without a delay, a master that keeps rejecting this member would be dialled as fast as elections can run.
+        // Without a delay, this member would reconnect to a master that keeps rejecting it as fast as
+        // elections can finish.
         let delay = if is_retry { config.dial_retry.max(pause) } else { pause };
         let mut uplink = Uplink {
             master,
@@ -85,7 +90,7 @@ impl Uplink {
         self.is_relayed
     }
 
-    /// Whether the master has sent a packet.
+    /// Returns whether any packet has arrived from the master.
     pub fn has_received(&self) -> bool {
         self.has_received
     }
@@ -106,18 +111,24 @@ impl Uplink {
         self.has_received = true;
     }
 
-    /// The link is down. Schedules another attempt and returns true, or returns false if the role has to end.
+    /// Called when the link is down. Returns true if another attempt has been scheduled, or false if the role
+    /// must end.
     pub fn schedule_retry(&mut self, longest_delay: Duration, now: Instant) -> bool {
-        // The master is usually only a moment late, so the delay starts short and doubles.
+        // The master is usually only slightly late, so the delay starts short and doubles with each attempt.
         let delay = Duration::from_millis(DIAL_FIRST_MS << self.attempts.min(16));
         let at = now + delay.min(longest_delay);
-        // A follower opens its port for observers only after it has synchronized, so it is given all attempts.
+        // A leader that still refuses connections at the redial deadline is probably not going to lead. A
+        // relaying follower opens its observer port only after it has synchronized, which can take longer, so
+        // this deadline does not apply to it.
         let is_wrong_leader =
             !self.is_relayed && at >= self.redial_deadline && !mutant::on("wrong-leader-kept");
-        // A leader that kept the connection open for a while was not late. It has given up, or has lost the election.
+        // If the leader kept the connection open for a while before closing it, it was not merely late. It
+        // has stepped down, or has lost the election.
         let has_resigned = !self.is_relayed
             && matches!(self.state, State::Connected(since) if now.since(since) >= Duration::from_millis(LEADER_RESIGNED_MS));
         let is_overdue = at >= self.connect_deadline || is_wrong_leader || has_resigned;
+        // Once a packet has arrived, the ZAB handshake has started, and it cannot be resumed on a new
+        // connection.
         if self.has_received || self.attempts >= DIAL_TRIES || is_overdue {
             return false;
         }
@@ -133,7 +144,8 @@ impl Uplink {
         }
     }
 
-    /// The next deadline, given that of the protocol. The protocol's does not count between two attempts.
+    /// Returns the next deadline. `protocol` is the ZAB learner's deadline, which is ignored between two
+    /// connection attempts.
     pub fn poll_timeout(&self, protocol: Instant) -> Instant {
         match self.state {
             State::Waiting(at) => at,

@@ -1,4 +1,5 @@
-//! The sending side of the links between a leader and its learners, and between a relay and its observers.
+//! The sending side of the connections between a leader and its learners, and between a relaying follower and
+//! its observers.
 
 mod open_snapshot;
 mod outbox;

@@ -1,12 +1,13 @@
 //! The queue of a member's outputs.
 //!
-//! Small packets for one link are collected in a buffer and leave as one item, so that a batch of proposals or commits costs
-//! one write. Such packets may therefore leave after outputs that are not for their link.
+//! Small packets for the same link are collected in a buffer and sent as one item, so that a batch of
+//! proposals or commits needs only one write. As a result, a small packet may be output after disk
+//! operations, or items for other links, that were queued later.
 //!
 //! # Invariants
 //!
-//! * Everything for one link leaves in the order in which it was queued, and before the link is closed.
-//! * While a link is blocked for a snapshot, nothing that was queued after the snapshot leaves.
+//! * The items for one link are output in the order in which they were queued, and before the link is closed.
+//! * While a link is waiting for a snapshot, nothing that was queued after the snapshot is output.
 
 use crate::limits::LINK_COPY_BYTES;
 use crate::peer::Packet;
@@ -16,24 +17,25 @@ use crate::types::{LinkId, ServerId, Zxid};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Outputs that wait to be polled.
+/// The outputs that the I/O layer has not polled yet.
 #[derive(Debug, Default)]
 pub struct Outbox {
     ready: VecDeque<MemberOutput>,
-    /// The small packets of each link, encoded.
+    /// The buffered small packets of each link, already encoded.
     packets: BTreeMap<LinkId, Vec<u8>>,
     blocked: BTreeMap<LinkId, BlockedLink>,
-    /// The last large packet and its encoding. A proposal goes to every learner, and is encoded only once.
+    /// The most recent large packet and its encoding. The same proposal is sent to every learner, and this
+    /// avoids encoding it more than once.
     large: Option<(Packet, Bytes)>,
-    /// The number of links that this member has dialled.
+    /// The number of outgoing links that this member has opened.
     dial_count: u64,
 }
 
-/// A link that waits for a snapshot, because the tree has not reached the snapshot's zxid yet.
+/// A link whose snapshot cannot be taken yet, because the tree has not reached the required zxid.
 #[derive(Debug)]
 struct BlockedLink {
     zxid: Zxid,
-    /// What has to follow the snapshot.
+    /// The items to send after the snapshot.
     queued: Vec<LinkItem>,
 }
 
@@ -46,15 +48,18 @@ impl Outbox {
         self.push(MemberOutput::Disk(op));
     }
 
-    /// Asks for a new link to `to`, and returns its number.
+    /// Requests a new link to `to`, and returns its id.
     pub fn dial(&mut self, to: ServerId, relay: bool) -> LinkId {
-        // Dialled links have odd numbers. The I/O layer gives even ones to the links that it accepts.
+        // Outgoing links have odd ids. The I/O layer assigns even ids to incoming links, so the two never
+        // collide.
         let link = LinkId(self.dial_count * 2 + 1);
         self.dial_count += 1;
         self.push(MemberOutput::Dial { link, to, relay });
         link
     }
 
+    /// Queues a packet. A small packet is copied into the link's buffer, and a large one becomes an item of
+    /// its own.
     pub fn packet(&mut self, link: LinkId, packet: &Packet) {
         match packet.data.as_ref().map_or(0, Bytes::len) {
             0..LINK_COPY_BYTES => packet.encode(self.packets.entry(link).or_default()),
@@ -65,9 +70,11 @@ impl Outbox {
         }
     }
 
+    /// Encodes a large packet, or reuses the encoding of the previous one if it is the same packet.
     fn encoded(&mut self, packet: &Packet) -> Bytes {
         let data = |p: &Packet| p.data.as_ref().map(|data| (data.as_ptr(), data.len()));
-        // `self.large` keeps the payload alive, so an equal address and length mean the same payload.
+        // The payloads are compared by address and length. That is sufficient because `self.large` keeps its
+        // payload alive, so the address cannot have been reused.
         if let Some((last, bytes)) = &self.large
             && (last.kind, last.zxid, data(last)) == (packet.kind, packet.zxid, data(packet))
             && last.auth == packet.auth
@@ -79,36 +86,41 @@ impl Outbox {
         bytes
     }
 
-    /// Queues an item as it is, after the link's buffered packets.
+    /// Queues an item without copying it, after the link's buffered packets.
     pub fn item(&mut self, link: LinkId, item: LinkItem) {
         self.flush(link);
         self.send(link, item);
     }
 
-    /// Holds back everything that is queued for `link` from now on, until the snapshot of `zxid` can be sent.
+    /// Holds back everything that is queued for `link` from now on, until the snapshot at `zxid` can be sent.
     pub fn block(&mut self, link: LinkId, zxid: Zxid) {
+        // Packets that were buffered before the snapshot was requested must still be sent before it.
         self.flush(link);
         self.blocked.insert(link, BlockedLink { zxid, queued: Vec::new() });
     }
 
-    /// The blocked link whose snapshot has the lowest zxid.
+    /// Returns the blocked link whose snapshot has the lowest zxid.
     pub fn next_blocked(&self) -> Option<(Zxid, LinkId)> {
         self.blocked.iter().map(|(link, blocked)| (blocked.zxid, *link)).min()
     }
 
-    /// Ends the wait for a snapshot. Returns the items that the caller has to queue again after it.
+    /// Unblocks a link. Returns the items that were held back, which the caller must queue again after the
+    /// snapshot.
     pub fn unblock(&mut self, link: LinkId) -> Vec<LinkItem> {
+        // Flushing while the link is still blocked moves its buffered packets to the end of the held-back
+        // items.
         self.flush(link);
         self.blocked.remove(&link).map(|blocked| blocked.queued).unwrap_or_default()
     }
 
+    /// Closes a link after its buffered packets. Items that were held back for a snapshot are dropped.
     pub fn hang_up(&mut self, link: LinkId, why: String) {
         self.flush(link);
         self.forget(link);
         self.push(MemberOutput::Hangup { link, why });
     }
 
-    /// Drops what is buffered for a link that is gone.
+    /// Drops everything that is buffered for a link that has been closed.
     pub fn forget(&mut self, link: LinkId) {
         self.packets.remove(&link);
         self.blocked.remove(&link);
@@ -130,8 +142,10 @@ impl Outbox {
 
     pub fn pop(&mut self) -> Option<MemberOutput> {
         if self.ready.is_empty() {
+            // The batch is over, so the cached packet need not keep its payload alive any longer.
             self.large = None;
-            // The buffers are flushed last, when no more packets can join them.
+            // The buffers are flushed only after all other outputs, so that as many packets as possible share
+            // one write.
             for (link, bytes) in &mut self.packets {
                 if bytes.is_empty() || self.blocked.contains_key(link) {
                     continue;
@@ -173,12 +187,12 @@ mod tests {
         while let Some(MemberOutput::Send { item: LinkItem::Bytes(bytes), .. }) = outbox.pop() {
             sent.push(bytes);
         }
-        assert_eq!(sent.len(), 6, "each small packet leaves before the large one");
+        assert_eq!(sent.len(), 6, "each small packet is output before the large one");
         assert_eq!(sent[1], packet.to_bytes());
         assert!(sent[1].as_ptr() == sent[3].as_ptr() && sent[3].as_ptr() == sent[5].as_ptr());
         outbox.packet(LinkId(2), &Packet::with(PacketKind::Inform, Zxid(1), data));
         let Some(MemberOutput::Send { item: LinkItem::Bytes(bytes), .. }) = outbox.pop() else { panic!() };
-        assert_ne!(bytes, sent[1], "another kind");
+        assert_ne!(bytes, sent[1], "a packet of another kind must not reuse the encoding");
     }
 
     #[test]

@@ -1,8 +1,9 @@
-//! Sends packets, ranges of the log and snapshots to learners, for a leader or for a follower that relays.
+//! Sends packets, log ranges and snapshots to learners, on behalf of a leader or a relaying follower.
 //!
-//! The protocol asks for a snapshot at its last committed zxid and queues the later transactions after it. The node
-//! applies commits in steps, so the tree may not have reached that zxid yet. The link is then blocked, and the node is
-//! told to stop at exactly that zxid until the snapshot has been opened.
+//! The ZAB state machine requests a snapshot at its last committed zxid, and queues the later transactions
+//! after it. The node applies commits in bounded steps, so the tree may not have reached that zxid yet. In
+//! that case the link is blocked, and the node is instructed to stop applying at exactly that zxid until the
+//! snapshot has been opened.
 
 use super::open_snapshot::OpenSnapshot;
 use super::outbox::Outbox;
@@ -13,11 +14,11 @@ use crate::types::{LinkId, Now, Zxid};
 use crate::zab::leader::{Leader, LeaderInput, ToLearner};
 use crate::zab::learner::{Learner, LearnerInput};
 
-/// The protocol machine on whose behalf something is sent.
+/// The ZAB state machine on whose behalf data is sent.
 pub enum SyncSource<'a> {
     Leader(&'a mut Leader),
     Relay(&'a mut Learner),
-    /// The role has ended.
+    /// The member has no role.
     Nobody,
 }
 
@@ -25,6 +26,7 @@ impl SyncSource<'_> {
     pub fn send(&mut self, link: LinkId, item: ToLearner, node: &mut Node, outbox: &mut Outbox, now: Now) {
         match item {
             ToLearner::Packet(packet) => {
+                // DIFF and TRUNC start a synchronization. SNAP is counted in `send_snapshot`.
                 if matches!(packet.kind, PacketKind::Diff | PacketKind::Trunc) {
                     self.count_sync(link, node);
                 }
@@ -35,13 +37,15 @@ impl SyncSource<'_> {
                 self.send_snapshot(link, zxid, node, outbox, now);
             }
             ToLearner::Snapshot { zxid } => {
+                // The tree has not reached `zxid` yet. `send_due_snapshots` makes the node stop there.
                 outbox.block(link, zxid);
                 self.send_due_snapshots(node, outbox, now);
             }
         }
     }
 
-    /// Sends the snapshots whose zxid the tree has reached, and makes the node stop at the zxid of the next one.
+    /// Sends every snapshot whose zxid the tree has reached, and makes the node stop applying at the zxid of
+    /// the next one.
     pub fn send_due_snapshots(&mut self, node: &mut Node, outbox: &mut Outbox, now: Now) {
         while let Some((zxid, link)) = outbox.next_blocked()
             && node.has_applied(zxid)
@@ -53,10 +57,12 @@ impl SyncSource<'_> {
                 }
             }
         }
+        // If no link is blocked any more, this passes `None`, which lets the node continue.
         node.stop_at(outbox.next_blocked().map(|(zxid, _)| zxid));
     }
 
-    /// Returns false if the link had to be closed instead.
+    /// Sends SNAP and a snapshot at exactly `zxid`. Returns false if that was not possible and the link was
+    /// closed instead.
     fn send_snapshot(
         &mut self,
         link: LinkId,
@@ -72,12 +78,13 @@ impl SyncSource<'_> {
             self.count_sync(link, node);
             return true;
         }
-        // With a snapshot of any other zxid, the learner would miss transactions or apply some twice.
+        // With a snapshot at any other zxid, the learner would miss some transactions or apply some twice.
         let applied = shared.store().tree.last_zxid();
         outbox.hang_up(
             link,
             format!("internal error: a snapshot of {zxid} is needed, but the tree is at {applied}"),
         );
+        // No `LinkDown` follows a hangup, so the ZAB state machine has to be notified here.
         match self {
             SyncSource::Leader(leader) => leader.handle(LeaderInput::LinkLost { link }, now.mono),
             SyncSource::Relay(learner) => learner.handle(LearnerInput::ObserverLost { link }, now.mono),

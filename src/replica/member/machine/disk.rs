@@ -1,7 +1,11 @@
-//! The answers of the disk.
+//! Handles completed disk operations.
 //!
-//! An answer may arrive after the role that asked for it has ended. It always updates the member's promises first, because
-//! they must describe the disk in every phase. It then goes to whichever phase is current.
+//! A completion may arrive after the role that requested the operation has ended. The member's record of its
+//! durable epochs and last zxid is always updated first, because it must match the disk in every phase. The
+//! completion is then passed to the current phase.
+//!
+//! A new role never receives a completion for a write of the previous role, because an election starts only
+//! after the disk has completed all of those writes.
 
 use super::{Member, Phase};
 use crate::disk::Durable;
@@ -32,8 +36,8 @@ impl Member {
                 Phase::Leading(leading) => leading.handle(LeaderInput::Found { link, view }, now),
                 Phase::Learning(learning) => learning.handle(LearnerInput::Found { link, view }, now),
             },
-            // These copies are for the operator. The order of the disk's queue puts each before the operation that
-            // destroys the original, so nothing waits for the answer.
+            // These copies are only for the operator. The disk executes each one before the operation that
+            // destroys the original, so nothing needs to wait for the completion.
             DiskDone::Kept(_) | DiskDone::Preserved(_) | DiskDone::TailKept(_) => {}
             DiskDone::Settled { last } => self.log_settled(last, now),
             DiskDone::Failed(why) => {
@@ -44,9 +48,12 @@ impl Member {
         }
     }
 
+    /// Called when the log is durable up to `upto`.
     fn logged(&mut self, upto: Durable<Zxid>, now: Now) {
         let previous = std::mem::replace(&mut self.cx.promises.last, upto);
         self.cx.node.handle_logged(&upto, now);
+        // Only now may these transactions count towards a quorum. The leader records its own acknowledgement,
+        // and a follower sends its ACKs.
         match &mut self.phase {
             Phase::Electing(_) => {}
             Phase::Leading(leading) => leading.logged(*previous.get(), upto, &mut self.cx, now),
@@ -54,7 +61,8 @@ impl Member {
         }
     }
 
-    /// `acceptedEpoch` is durable: this member will follow no leader of an earlier epoch.
+    /// Called when `acceptedEpoch` is durable. From now on, this member rejects every leader of an earlier
+    /// epoch.
     fn epoch_accepted(&mut self, epoch: Durable<u32>, now: Now) {
         self.cx.promises.accepted = epoch;
         match &mut self.phase {
@@ -62,15 +70,17 @@ impl Member {
             Phase::Leading(leading) => leading.handle(LeaderInput::Accepted(epoch), now),
             Phase::Learning(learning) => learning.handle(LearnerInput::Accepted(epoch), now),
         }
-        // The epoch may belong to a new generation, which ends the role. The role's outputs are carried out before that.
+        // The epoch may belong to a new generation, in which case `refresh_sites` ends the role. The role's
+        // pending outputs must be handled before that.
         self.process_outputs(now);
         self.refresh_sites(now);
     }
 
-    /// `currentEpoch` is durable. It is written after the leader's whole history, so whatever this member may have
-    /// forgotten, it now holds everything that was ever committed.
+    /// Called when `currentEpoch` is durable, which means that the member has adopted the leader's history.
     fn epoch_adopted(&mut self, epoch: Durable<u32>, now: Now) {
         self.cx.promises.current = epoch;
+        // `currentEpoch` is written only after the leader's whole history. Whatever this member may have lost
+        // earlier, it now has every committed transaction, so it may vote again.
         self.cx.history = History::Trusted;
         self.cx.committed.adopted();
         match &mut self.phase {
@@ -87,26 +97,32 @@ impl Member {
         }
     }
 
-    /// The disk has truncated the log or installed a snapshot, and has built a new tree.
+    /// Called when the disk has truncated the log or installed a snapshot, and has built a new tree from the
+    /// result.
     fn reloaded(&mut self, last: Durable<Zxid>, recovered: Recovered, window: Vec<Proposal>, now: Now) {
         self.cx.promises.last = last;
         self.cx.node.replace(recovered, now);
+        // The new tree comes from the files, which do not contain the initial configuration.
         self.cx.update_config_znode();
         match &mut self.phase {
             Phase::Electing(electing) => {
-                // If this has ended a hold, the node still has the state of a learner.
+                // If replacing the tree closed the connections that were kept open for the election, the node
+                // is still in the learner state that it used for them.
                 self.cx.node.look_unless_holding(now);
                 let readiness = electing.reloaded(window, &mut self.cx);
                 self.look_if_ready(readiness, now);
             }
-            // A leader asks for no reload, and those of earlier roles were answered before its election.
+            // A leader never requests a reload, and those requested by earlier roles completed before it was
+            // elected.
             Phase::Leading(_) => {}
             Phase::Learning(learning) => learning.handle(LearnerInput::Reloaded { last, window }, now),
         }
     }
 
-    /// The files do not reach back far enough for the truncation. A suspect member asks its next leader for a snapshot.
+    /// Called when the files do not reach back far enough to rebuild the tree at the truncation point.
     fn truncation_failed(&mut self, why: String, now: Now) {
+        // The log may still contain transactions that the leader wanted removed. A suspect member abstains,
+        // and asks its next leader for a snapshot.
         self.cx.history.suspect();
         match &mut self.phase {
             Phase::Electing(electing) => {
@@ -118,7 +134,8 @@ impl Member {
         }
     }
 
-    /// `waiting` is the number of operations that found no room.
+    /// Reacts to the storage state reported by the disk. `waiting` is the number of operations that are
+    /// waiting for disk space.
     fn storage_reported(&mut self, state: StorageState, waiting: usize, now: Now) {
         if self.storage.state != state {
             self.storage.state = state;
@@ -126,6 +143,8 @@ impl Member {
         }
         match state {
             StorageState::Failed => self.withdraw(RoleEnd::StorageFailed, now),
+            // `Full` has two degrees. If operations are waiting, the log cannot be written at all. Otherwise
+            // free space is only low.
             StorageState::Full if waiting > 0 => self.log_is_stalled(now),
             StorageState::Full => self.disk_is_nearly_full(now),
             StorageState::Good => {
@@ -137,22 +156,25 @@ impl Member {
         }
     }
 
-    /// A member that cannot log cannot acknowledge, so it leaves the ensemble to the others.
+    /// Called when the log cannot be written for lack of space. A member that cannot log cannot acknowledge
+    /// proposals, so it withdraws from the ensemble.
     fn log_is_stalled(&mut self, now: Now) {
-        // After the end of a role the disk has been told already to drop what waits.
+        // If a role has just ended or the member has already withdrawn, there is nothing to do: no role
+        // depends on the waiting operations, and `Settle` makes the disk drop them.
         let is_handled = matches!(&self.phase, Phase::Electing(electing) if electing.is_settling() || electing.has_withdrawn());
         if !is_handled {
             self.withdraw(RoleEnd::DiskFull, now);
         }
     }
 
-    /// The log still has room, but a leader in this state refuses the writes that would make the database grow.
+    /// Called when free space is low but the log can still be written. A leader in this state rejects writes
+    /// that would grow the database, so it tries to transfer the leadership.
     fn disk_is_nearly_full(&mut self, now: Now) {
         match &mut self.phase {
             Phase::Electing(electing) => electing.room_available(&mut self.cx),
             Phase::Leading(leading) if !self.storage.has_tried_hand_over => {
                 self.storage.has_tried_hand_over = true;
-                // If no follower can take over, this member keeps leading.
+                // If no follower can take over, this member remains the leader.
                 let _ = leading.hand_over(None, now);
             }
             Phase::Leading(_) | Phase::Learning(_) => {}

@@ -1,7 +1,8 @@
-//! [`Member`]: routes each input to the current phase, and changes the phase.
+//! [`Member`], which routes each input to the current phase and moves between phases.
 //!
-//! This file has the entry points. The others handle what concerns more than one phase: the transitions, the answers of
-//! the disk, and the second site.
+//! This file contains the entry points. The submodules handle the events that concern more than one phase:
+//! `transitions` starts and ends roles, `disk` handles completed disk operations, `stall` reacts to a disk
+//! that has stopped responding, and `sites` handles a second site.
 
 mod disk;
 mod sites;
@@ -41,8 +42,9 @@ enum Phase {
 #[derive(Debug)]
 struct StorageHealth {
     state: StorageState,
-    /// This member has tried to hand the leadership over since the disk became nearly full. It tries only once: if it is
-    /// elected again, the others are no better off, and further attempts would only cause more elections.
+    /// Whether this member has tried to transfer the leadership since its disk became nearly full. It tries
+    /// only once. If it is elected again, the other members are no better off, and further attempts would
+    /// only cause more elections.
     has_tried_hand_over: bool,
 }
 
@@ -54,8 +56,8 @@ impl StorageHealth {
 
 /// One member of an ensemble.
 ///
-/// Call [`Member::handle`] for every input, and [`Member::timeout`] no later than [`Member::poll_timeout`] says. After
-/// either call, drain [`Member::poll_output`].
+/// Call [`Member::handle`] for every input, and call [`Member::timeout`] no later than the time that
+/// [`Member::poll_timeout`] returns. After either call, drain [`Member::poll_output`].
 #[derive(Debug)]
 pub struct Member {
     phase: Phase,
@@ -66,7 +68,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// Starts from what recovery found, and looks for a leader.
+    /// Creates a member from the recovered state, and starts its first election.
     pub fn new(config: MemberConfig, start: MemberStart, now: Now, observer: Arc<dyn Observe>) -> Member {
         let MemberStart { recovered, integrity, committed, promises, window } = start;
         let end = *promises.last.get();
@@ -86,9 +88,13 @@ impl Member {
             membership,
             config,
         };
+        // A node starts with an unlimited lease on client output, which suits a standalone server. A member
+        // of an ensemble has no lease until it has had contact with a leader or a quorum.
         cx.node.renew_lease(Contact::default());
         cx.activate_site();
         cx.update_config_znode();
+        // Recovery has already applied the whole log and no write is in flight, so the election can start
+        // without waiting for the disk.
         let mut electing = Box::new(Electing::new(RoleEnd::Started, inheritance));
         if cx.second_site.stands_by() {
             electing.await_heartbeats(now);
@@ -124,17 +130,18 @@ impl Member {
         self.process_outputs(now);
     }
 
-    /// Handles a commit that is directly followed by another one. A serving follower applies the whole run together,
-    /// when the last commit arrives through [`Member::handle`].
+    /// Handles a COMMIT packet that is directly followed by another one. A follower that is serving clients
+    /// applies the whole batch together, when the last COMMIT arrives through [`Member::handle`].
     pub fn handle_commit_of_many(&mut self, link: LinkId, packet: Packet, now: Now) {
         let input = MemberInput::Packet { link, packet };
         match &self.phase {
+            // Unlike `handle`, this leaves the outputs unprocessed, so the commits accumulate.
             Phase::Learning(learning) if learning.serves_through(link) => self.handle_link(input, now),
             _ => self.handle(input, now),
         }
     }
 
-    /// Does the work that is due.
+    /// Runs the timers that are due, and continues any unfinished work.
     pub fn timeout(&mut self, now: Now) {
         self.cx.node.close_overdue(now);
         self.check_disk_stall(now);
@@ -158,7 +165,8 @@ impl Member {
         }
     }
 
-    /// When to call [`Member::timeout`] at the latest. A time in the past means that work is left.
+    /// Returns the latest time at which [`Member::timeout`] must be called. A time in the past means that
+    /// there is unfinished work.
     pub fn poll_timeout(&self) -> Instant {
         let phase = match &self.phase {
             Phase::Electing(electing) => electing.poll_timeout(&self.cx).unwrap_or(Instant(u64::MAX)),
@@ -170,9 +178,10 @@ impl Member {
         self.cx.second_site.get().map_or(phase, |sites| phase.min(sites.poll_timeout()))
     }
 
-    /// The next output. Small packets come last, joined into one item per link.
+    /// Returns the next output. Small packets come last, combined into one item per link.
     pub fn poll_output(&mut self) -> Option<MemberOutput> {
         let output = self.cx.outbox.pop();
+        // The watchdog is updated here because every disk operation passes through this function.
         if let Some(MemberOutput::Disk(op)) = &output {
             self.disk_watch.submitted(op);
         }
@@ -191,8 +200,9 @@ impl Member {
             }
             _ => {}
         }
-        // The last-copy rules see the notification before the election does, so that an empty member withdraws its vote
-        // before that vote could help a candidate to win.
+        // The last-copy rules see the notification before the election does. If it shows that another voter
+        // has data, an empty member withdraws its own vote before that vote can help to elect an empty
+        // candidate.
         if self.cx.membership.quorums().votes(from) {
             self.cx.committed.hear(from, note);
             if let Some(survey) = self.cx.history.survey() {
@@ -200,6 +210,8 @@ impl Member {
                 self.reconsider_vote(now);
             }
         }
+        // The election also receives notifications while this member has a role, so that it can point LOOKING
+        // members to the current leader.
         if !self.has_withdrawn() {
             self.cx.election.handle(from, note, now.mono);
         }
@@ -210,6 +222,8 @@ impl Member {
         if let Some(survey) = self.cx.history.survey() {
             survey.lost(peer);
         }
+        // As with a notification, the vote is reconsidered first. Losing a peer can make the election finish,
+        // because it stops waiting for that peer's vote.
         self.reconsider_vote(now);
         self.cx.election.lost(peer, now.mono);
     }
@@ -223,9 +237,11 @@ impl Member {
     fn handle_link(&mut self, input: MemberInput, now: Now) {
         match &mut self.phase {
             Phase::Electing(electing) => match input {
-                // This learner elected the member before it gave way, and would wait here for initLimit.
+                // This learner elected this member before the member stepped down because of its stalled
+                // disk. If the link stayed open, the learner would wait for `initLimit` before it tried
+                // another leader.
                 MemberInput::LinkAccepted { link, .. } if self.disk_watch.is_stalled() => {
-                    self.cx.outbox.hang_up(link, "the disk does not answer".into());
+                    self.cx.outbox.hang_up(link, "the local disk is not responding".into());
                 }
                 input => electing.handle_link(input, &mut self.cx),
             },
@@ -238,7 +254,8 @@ impl Member {
         }
     }
 
-    /// Passes messages between the parts until none of them has an output left.
+    /// Passes messages between the node, the current role and the election until none of them has any output
+    /// left.
     fn process_outputs(&mut self, now: Now) {
         self.disk_watch.set_time(now.mono);
         let mut source = match &mut self.phase {
@@ -246,7 +263,10 @@ impl Member {
             Phase::Leading(leading) => leading.sync_source(),
             Phase::Learning(learning) => learning.sync_source(),
         };
+        // The node may have reached the zxid at which a learner's snapshot has to be taken.
         source.send_due_snapshots(&mut self.cx.node, &mut self.cx.outbox, now);
+        // The two can trigger each other: an election result starts a role, and the end of a role starts an
+        // election.
         loop {
             let role_progressed = self.process_role_outputs(now);
             let election_progressed = self.process_election_outputs(now);
@@ -255,6 +275,7 @@ impl Member {
             }
         }
         self.track_commits(now);
+        // This is outside the loop so that each call renews only a limited number of sessions.
         if let Phase::Leading(leading) = &mut self.phase {
             leading.renew_sessions(&mut self.cx, now);
         }
@@ -280,7 +301,8 @@ impl Member {
                 ElectionOutput::Send { to, note } => self.cx.outbox.push(MemberOutput::Notify { to, note }),
                 ElectionOutput::Elected { state, vote } => self.begin_role(Appointment { state, vote }, now),
                 ElectionOutput::NewerConfig(ensemble) => {
-                    // This member missed a reconfiguration. The votes so far were counted against the wrong quorum.
+                    // This member has missed a reconfiguration, so it counted the votes against the wrong set
+                    // of voters. It adopts the newer configuration and starts over.
                     if let Phase::Electing(electing) = &mut self.phase
                         && electing.is_looking()
                     {
@@ -293,12 +315,14 @@ impl Member {
         progressed
     }
 
-    /// Raises the bound of what is known to be committed, and passes it to the disk from time to time.
+    /// Raises the highest zxid that is known to be committed, and periodically writes it to disk.
     fn track_commits(&mut self, now: Now) {
-        // Before a member serves, its node has applied the whole log, including proposals that were never committed.
+        // Until the member serves clients, the node's committed zxid is not reliable. Between roles the node
+        // applies the whole log, including proposals that were never committed.
         let Some(leader_and_epoch) = self.serving_under() else { return };
         let cx = &mut self.cx;
-        // The bound describes the local log, and the others can commit a transaction before it is durable here.
+        // The bound describes the local log, so it must not exceed the last durable zxid. The other members
+        // can commit a transaction before it is durable here.
         cx.committed.raise(cx.node.committed().min(*cx.promises.last.get()), leader_and_epoch);
         if cx.config.record_commits
             && let Some(upto) = cx.committed.take_due_record(now.mono)
@@ -307,7 +331,7 @@ impl Member {
         }
     }
 
-    /// The leader and its epoch, once this member has reached the broadcast phase.
+    /// Returns the leader and its epoch if this member has reached the broadcast phase.
     fn serving_under(&self) -> Option<(ServerId, u32)> {
         match &self.phase {
             Phase::Electing(_) => None,
@@ -321,24 +345,25 @@ impl Member {
     }
 }
 
-/// Access for the I/O layer.
+/// Accessors for the I/O layer.
 impl Member {
-    /// The replicated state machine.
+    /// Returns the replicated state machine.
     pub fn node(&self) -> &Node {
         &self.cx.node
     }
 
-    /// The state that the tasks of client connections share with the node.
+    /// Returns the state that the node shares with the tasks that serve client connections.
     pub fn shared(&self) -> Arc<Shared> {
         self.cx.node.shared()
     }
 
-    /// Collects the client connections that have had output since the last call, each once.
+    /// Appends to `into` each client connection that has had new output since the last call. No connection is
+    /// listed twice.
     pub fn take_dirty_conns(&mut self, into: &mut Vec<Arc<Conn>>) {
         self.cx.node.take_dirty_conns(into);
     }
 
-    /// The number of requests and transactions that are not finished yet.
+    /// Returns the number of requests and transactions that are still in progress.
     pub fn in_process(&self) -> usize {
         let delayed = match &self.phase {
             Phase::Leading(leading) => leading.delayed_inputs(),
@@ -352,7 +377,8 @@ impl Member {
         self.cx.node.abandon(request);
     }
 
-    /// The link that should not be read for now, because the disk is installing the snapshot that came over it.
+    /// Returns the link that the I/O layer should not read from for now, because the disk is installing the
+    /// snapshot received on it.
     pub fn installing(&self) -> Option<LinkId> {
         match &self.phase {
             Phase::Learning(learning) => learning.installing(),
@@ -360,22 +386,24 @@ impl Member {
         }
     }
 
-    /// The epochs and the end of the log, as far as they are durable.
+    /// Returns the durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
     pub fn promises(&self) -> &Promises {
         &self.cx.promises
     }
 
-    /// Whether the member lacks a history that it can vouch for, and has to get one from a leader.
+    /// Returns whether the member's history is missing or cannot be trusted, so that it must get the history
+    /// from a leader.
     pub fn relearns(&self) -> bool {
         self.cx.history.needs_repair()
     }
 
-    /// Whether the member refuses to follow the leader, because that would delete committed transactions.
+    /// Returns whether the member refuses to follow the leader, because doing so would delete committed
+    /// transactions.
     pub fn refuses_leader(&self) -> bool {
         self.cx.committed.is_refusing()
     }
 
-    /// The active configuration, and the proposed one.
+    /// Returns the active configuration, and the proposed one if there is any.
     pub fn membership(&self) -> &Membership {
         &self.cx.membership
     }
@@ -388,7 +416,8 @@ impl Member {
         }
     }
 
-    /// A leader's synchronized learners: the link, the server, whether it is an observer, and its last acknowledgement.
+    /// On a leader, returns the synchronized learners. Each entry has the link, the server id, whether the
+    /// learner is an observer, and the last zxid that it acknowledged.
     pub fn learners(&self) -> Vec<(LinkId, ServerId, bool, Zxid)> {
         match &self.phase {
             Phase::Leading(leading) => leading.learners(),
@@ -396,7 +425,7 @@ impl Member {
         }
     }
 
-    /// `None` without a second site.
+    /// Returns `None` if there is no second site.
     pub fn site_status(&self) -> Option<SiteStatus> {
         self.cx.second_site.get().map(Sites::status)
     }
@@ -412,7 +441,7 @@ impl Member {
         status
     }
 
-    /// The vote that gave this member its role.
+    /// Returns the vote that gave this member its role.
     #[cfg(test)]
     pub(super) fn vote(&self) -> Option<crate::zab::Vote> {
         match &self.phase {

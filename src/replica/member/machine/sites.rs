@@ -1,10 +1,15 @@
-//! Sends heartbeats in an ensemble with two sites, and acts on what [`Sites`] concludes from those of the others.
+//! Sends heartbeats in an ensemble with two sites, and acts on the conclusions that [`Sites`] draws from the
+//! heartbeats of the other members.
+//!
+//! A heartbeat can contain the member's *position*: its `currentEpoch` and last zxid. A promotion uses the
+//! positions to find the most recent copy of the data.
 //!
 //! # Invariants
 //!
-//! * A new generation ends the role at once. It is written after the log has settled and before the next election, and
-//!   heartbeats carry no position until then. So the position in a heartbeat covers everything that this member
-//!   acknowledged in earlier generations.
+//! * A new generation ends the current role immediately. The generation is written to disk after that role's
+//!   log writes have completed, and before the next election. Until then, heartbeats contain no position. A
+//!   reported position therefore covers every transaction that this member acknowledged in earlier
+//!   generations.
 
 use super::{Member, Phase};
 use crate::peer::Heartbeat;
@@ -17,15 +22,16 @@ use crate::zab::sites::{Promotion, PromotionReport, Sites};
 impl Member {
     /// Handles an operator's request to make this member's site the active one.
     pub(super) fn promote(&mut self, promotion: Promotion, now: Now) {
-        // The decision must rest on this member's present state, not on that of its last heartbeat.
+        // The decision must be based on this member's current state, not on the state in its last heartbeat.
         self.refresh_sites(now);
         let report = if self.has_withdrawn() {
             PromotionReport::refused(
-                "this member has left the ensemble (see its log): run the command on another one",
+                "this member has withdrawn from the ensemble (see its log); run the command on another \
+                 member",
             )
         } else {
             self.update_sites(now, |sites| sites.promote(promotion, now.mono)).unwrap_or_else(|| {
-                PromotionReport::refused("there is no second site: set secondSite.servers at every member")
+                PromotionReport::refused("no second site is configured; set secondSite.servers on every member")
             })
         };
         self.cx.outbox.push(MemberOutput::Promoted(report));
@@ -35,14 +41,16 @@ impl Member {
     pub(super) fn refresh_sites(&mut self, now: Now) {
         let accepted = Generation::of(*self.cx.promises.accepted.get());
         self.update_sites(now, |sites| {
-            // A leader's epoch can arrive before any heartbeat of its generation.
+            // A member can learn of a new generation from a leader's epoch before it receives any heartbeat
+            // of that generation.
             if accepted > sites.generation() {
                 sites.enter(accepted, now.mono);
             }
         });
     }
 
-    /// Gives the votes back to the other site if no member here may lead, because the newest copy is over there.
+    /// Makes the other site active again if it has the most recent data and no member of this site may
+    /// therefore lead.
     pub(super) fn return_votes_if_outdated(&mut self, now: Now) {
         self.update_sites(now, |sites| {
             if let Some(generation) = sites.way_back() {
@@ -51,20 +59,23 @@ impl Member {
         });
     }
 
-    /// Runs `change`, and carries out what follows from it. Returns `None` without a second site.
+    /// Applies `change` to the site state, and then updates the role, the election and the heartbeat to
+    /// match. Returns `None` if there is no second site.
     pub(super) fn update_sites<T>(&mut self, now: Now, change: impl FnOnce(&mut Sites) -> T) -> Option<T> {
         let sites = self.cx.second_site.get_mut()?;
         let generation = sites.generation();
         let was_confirmed = sites.is_confirmed();
         let had_leader = sites.has_leader();
         let result = change(sites);
-        // Done here, and not only in `Sites::update`, so that a lapsed confirmation withdraws the vote below.
+        // `Sites::update` also expires old state, but it runs too late. If the confirmation of the generation
+        // has lapsed, the code below must see that in order to withdraw this member's vote.
         sites.expire(now.mono);
         let affects_election = sites.is_confirmed() != was_confirmed || (sites.has_leader() && !had_leader);
         if sites.generation() != generation {
             self.enter_generation(now);
         } else if affects_election && let Phase::Electing(electing) = &self.phase {
-            // After a long outage the election repeats its notifications only once a minute.
+            // Start a new round now instead of waiting for the election to resend its notifications. After a
+            // long outage, it does that only once a minute.
             electing.restart_round(&mut self.cx, now);
         }
         if let Phase::Leading(leading) = &mut self.phase
@@ -76,7 +87,8 @@ impl Member {
         Some(result)
     }
 
-    /// The other site votes from now on, which voids the current role or election.
+    /// Moves to a new generation. The voters change to the other site, which invalidates the current role or
+    /// election.
     fn enter_generation(&mut self, now: Now) {
         let Some(sites) = self.cx.second_site.get() else { return };
         let cause = RoleEnd::Promoted(sites.generation());
@@ -94,14 +106,15 @@ impl Member {
         let leads = serves && matches!(self.phase, Phase::Leading(_));
         let direct = matches!(&self.phase, Phase::Learning(learning) if learning.hears_leader_directly());
         let cx = &mut self.cx;
-        // A promotion picks the best copy by these positions, so a member reports one only if it can vouch for it.
+        // A promotion chooses the most recent copy by these positions, so a member reports its position only
+        // if its history can be trusted.
         let is_reliable = !has_withdrawn
             && !cx.history.needs_repair()
             && cx.second_site.unwritten_generation(&cx.promises, &cx.history).is_none();
         let position = Some(position(&cx.promises)).filter(|position| is_reliable && position.epoch > 0);
         let Some(sites) = cx.second_site.get_mut() else { return };
         let own = Heartbeat { position, serves, leads, direct, ..Heartbeat::default() };
-        // A member that has withdrawn stays silent, so that the others count it as absent.
+        // A member that has withdrawn sends no heartbeats, so that the other members count it as absent.
         if let Some(heartbeat) = sites.update(own, now.mono).filter(|_| !has_withdrawn) {
             for to in sites.others() {
                 cx.outbox.push(MemberOutput::Heartbeat { to, heartbeat });

@@ -1,7 +1,8 @@
-//! What a member does about a disk that does not answer.
+//! Reacts to a disk that has stopped responding.
 //!
-//! It ends its role, and that is enough to keep it out of the way: an election begins only after the disk has answered
-//! everything, so the member neither votes nor wins until then, and takes part again by itself.
+//! The member ends its role, which is enough to keep it from holding up the ensemble. Its next election
+//! starts only after the disk has completed all pending operations, so it can neither vote nor be elected
+//! until then. Once the disk recovers, the member rejoins automatically.
 
 use super::{Member, Phase};
 use crate::limits::STALLED_LEADER_PATIENCE;
@@ -10,7 +11,8 @@ use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Now, mutant};
 
 impl Member {
-    /// Whether the disk has left a write unanswered for longer than `peerSilenceMs`.
+    /// Returns whether the disk has made no progress on a pending write for longer than the stall timeout,
+    /// which is derived from `peerSilenceMs`.
     pub fn is_disk_stalled(&self) -> bool {
         self.disk_watch.is_stalled()
     }
@@ -20,7 +22,8 @@ impl Member {
         if !self.disk_watch.is_stalled() {
             return;
         }
-        // The others commit without this disk, so nothing else limits what piles up in front of it.
+        // The other members keep committing without this disk, so nothing else limits the memory used by the
+        // transactions that are queued for it.
         if self.disk_watch.backlog() > self.cx.config.stalled_backlog
             && !mutant::on("stalled-backlog-unbounded")
         {
@@ -30,18 +33,24 @@ impl Member {
         }
     }
 
+    /// Returns whether a leader with a stalled disk should step down.
     fn should_give_way(&self, leading: &Leading, now: Now) -> bool {
         let is_overdue = if leading.serving_epoch().is_some() {
-            // A quorum of followers keeps committing, so there is time to sit out a slow sync.
+            // A quorum of followers keeps committing without the leader's disk, so an established leader can
+            // afford to wait longer for a slow sync.
             self.disk_watch.has_stalled_for(STALLED_LEADER_PATIENCE) && !mutant::on("frozen-leader-stays")
         } else {
-            // The ensemble is without a leader, and nobody knows whether the other disks are better. A member whose last
-            // write was slow as well waits for this one. So if all disks are slow, each member gives way once at most.
+            // This leader is not established yet, so the ensemble is unavailable while it waits. It normally
+            // steps down right away, although it cannot know whether the other disks are faster. If its
+            // previous write was slow too, the disk is slow rather than frozen, and the leader keeps waiting.
+            // So if all disks are slow, each member steps down at most once and a leader is eventually
+            // established.
             let is_merely_slow =
                 self.disk_watch.was_last_write_slow() && !mutant::on("slow-winner-gives-way");
             !is_merely_slow && !mutant::on("frozen-winner-stays")
         };
         let config = &self.cx.config;
+        // Stepping down helps only if the followers can form a working quorum without this member.
         is_overdue && config.silence.is_some() && leading.is_dispensable(config.disk_patience, now)
     }
 }

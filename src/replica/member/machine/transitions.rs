@@ -1,4 +1,4 @@
-//! The changes of phase. This is the only file that replaces a member's phase.
+//! The transitions between phases. No other file replaces a member's phase.
 
 use super::{Member, Phase};
 use crate::peer::PeerState;
@@ -12,22 +12,25 @@ use crate::zab::{Vote, Window};
 use std::collections::VecDeque;
 
 impl Member {
-    /// Looks for a leader, if the tree has reached the end of the log.
+    /// Starts the next election if the node has caught up with the end of the log.
     pub(super) fn look_if_ready(&mut self, readiness: Readiness, now: Now) {
         let (Readiness::Ready, Phase::Electing(electing)) = (readiness, &mut self.phase) else { return };
         if self.cx.transfer.is_stopping() {
             self.withdraw(RoleEnd::Stopping, now);
         } else if let Some(appointment) = electing.take_designated_role(&self.cx) {
+            // A reconfiguration has named the next leader, so the election is skipped. Discovery and
+            // synchronization still run as usual.
             self.begin_role(appointment, now);
         } else {
             electing.schedule_election(&mut self.cx, now);
         }
     }
 
-    /// Takes the role that an election or a reconfiguration has given this member.
+    /// Starts the role that an election or a reconfiguration has assigned to this member.
     pub(super) fn begin_role(&mut self, appointment: Appointment, now: Now) {
         let Appointment { state, vote } = appointment;
         let Phase::Electing(electing) = &mut self.phase else { return };
+        // The result is outdated if the member has left the election in the meantime.
         if !electing.is_looking() {
             return;
         }
@@ -38,8 +41,9 @@ impl Member {
                     electing.decline(why, cx, now);
                     return self.return_votes_if_outdated(now);
                 }
-                // Learners read from the leader's vote where its history ended (see `Committed`). A vote that came from a
-                // reconfiguration, or back from another member, may name an earlier zxid.
+                // Learners use the zxid in the leader's vote to determine where its history ended when it was
+                // elected (see `CommittedBound`), so it must be the real last zxid. A vote that came from a
+                // reconfiguration, or that another member echoed back, may contain an earlier one.
                 let vote = Vote { zxid: *cx.promises.last.get(), ..vote };
                 cx.election.settle(state, vote);
                 let (window, early_learners) = electing.finish();
@@ -48,7 +52,7 @@ impl Member {
             PeerState::Following | PeerState::Observing => {
                 cx.election.settle(state, vote);
                 let (window, early_learners) = electing.finish();
-                early_learners.hang_up(&format!("{} leads", vote.leader), &mut cx.outbox);
+                early_learners.hang_up(&format!("this member is not the leader; the leader is {}", vote.leader), &mut cx.outbox);
                 let learning = Learning::begin(appointment, window, &mut self.masters, cx, now);
                 self.phase = Phase::Learning(Box::new(learning));
             }
@@ -56,10 +60,11 @@ impl Member {
         }
     }
 
-    /// The role has found, while processing its outputs, that it cannot go on.
+    /// Called when the role reports, while its outputs are being processed, that it cannot continue.
     pub(super) fn role_gave_up(&mut self, cause: RoleEnd, now: Now) {
         match cause {
-            // The transfer that `stop` began is over, successfully or not.
+            // The leadership transfer started by `stop` is over, successfully or not, so the shutdown can
+            // proceed.
             RoleEnd::NoQuorum(_) | RoleEnd::SteppedDown(_) | RoleEnd::Stopping
                 if self.cx.transfer.is_stopping() =>
             {
@@ -69,7 +74,8 @@ impl Member {
         }
     }
 
-    /// Ends the role, if there is one. The next election begins when the disk has finished the role's operations.
+    /// Ends the current role, if there is one. The next election starts once the disk has completed the
+    /// role's operations.
     pub(super) fn end_role(&mut self, cause: RoleEnd, now: Now) {
         let holdable_epoch = match &self.phase {
             Phase::Electing(_) => return,
@@ -81,7 +87,12 @@ impl Member {
         };
         let delayed_inputs = self.close_role(&cause);
         let cx = &mut self.cx;
+        // Stop advertising the old role, so that LOOKING members are not directed to a leader that may no
+        // longer exist.
         cx.election.resign();
+        // Decide what happens to the client connections: `hold` keeps them open through the election, and
+        // `look` closes them. If the node is still holding them from an earlier role, this role never served,
+        // and the original deadlines continue to apply.
         match holdable_epoch {
             _ if !cause.allows_hold() || cx.node.divergence().is_some() => cx.node.look(now),
             _ if cx.node.is_holding() => cx.node.keep_holding(),
@@ -91,12 +102,16 @@ impl Member {
         if let Some(survey) = cx.history.survey() {
             survey.restart();
         }
+        // A member with a diverged tree abstains until its tree has been replaced. The evidence is saved for
+        // the operator.
         if let Some(divergence) = cx.node.divergence() {
             cx.history.suspect();
             cx.outbox.disk(DiskOp::Keep(Box::new(divergence.clone())));
         }
         self.pass_on(delayed_inputs, now);
-        // The disk has one queue, so its answer to this operation comes after the answers to all of the role's.
+        // The disk has a single queue, so `Settle` completes after every operation of the role, and reports
+        // the final end of the log. The election waits for that. If it started earlier, the log could still
+        // grow after the member had voted with its last zxid.
         self.cx.outbox.disk(DiskOp::Settle);
         self.cx.report_no_leader(ServerRole::Looking, cause);
         if mutant::on("log-runs-on") {
@@ -104,7 +119,8 @@ impl Member {
         }
     }
 
-    /// Ends the role and stops taking part: until there is room after [`RoleEnd::DiskFull`], otherwise for good.
+    /// Ends the role and stops taking part in the ensemble. After [`RoleEnd::DiskFull`], the member rejoins
+    /// when disk space is available again. For any other cause, the withdrawal is permanent.
     pub(super) fn withdraw(&mut self, cause: RoleEnd, now: Now) {
         let had_withdrawn = self.has_withdrawn();
         let delayed_inputs = self.close_role(&cause);
@@ -118,10 +134,11 @@ impl Member {
         }
     }
 
-    /// Closes the links of the role, if there is one, and enters [`Electing`]. Returns the inputs that a leader delayed.
+    /// Closes the links of the current role, if there is one, and enters [`Electing`]. Returns the client
+    /// inputs that a paused leader had delayed.
     fn close_role(&mut self, cause: &RoleEnd) -> VecDeque<Input> {
         let electing = |inheritance| Phase::Electing(Box::new(Electing::new(cause.clone(), inheritance)));
-        // A role is consumed when it ends, so a placeholder stands in until its inheritance is known.
+        // Ending a role consumes it, so a placeholder takes its place until the carried-over state is known.
         let placeholder = electing(Inheritance::of_window(Window::new(0, Zxid::ZERO, Vec::new())));
         let why = cause.to_string();
         let (phase, delayed_inputs) = match std::mem::replace(&mut self.phase, placeholder) {
@@ -136,32 +153,35 @@ impl Member {
         delayed_inputs
     }
 
-    /// Passes inputs to a node that has stopped serving. It holds them, or takes them off the counts of outstanding requests.
+    /// Passes delayed client inputs to a node that has stopped serving. The node either keeps them for the
+    /// next role, or drops them and updates its counts of outstanding requests.
     fn pass_on(&mut self, inputs: VecDeque<Input>, now: Now) {
         for input in inputs {
             self.cx.node.handle(input, now);
         }
     }
 
-    /// Begins to transfer the leadership, or answers at once why that is not possible.
+    /// Starts a leadership transfer, or reports immediately why that is not possible.
     pub(super) fn transfer(&mut self, to: Option<ServerId>, now: Now) {
         self.cx.transfer.begin();
         let begun = match &mut self.phase {
-            Phase::Leading(_) if to == Some(self.cx.config.me) => Err("this member leads already".into()),
+            Phase::Leading(_) if to == Some(self.cx.config.me) => Err("this member is already the leader".into()),
             Phase::Leading(leading) => leading.hand_over(to, now),
-            _ => Err("this member does not lead".into()),
+            _ => Err("this member is not the leader".into()),
         };
         if begun.is_err() {
             self.cx.transfer.answer(begun, &mut self.cx.outbox);
         }
     }
 
-    /// The server is shutting down. A leader hands over first, so that the ensemble is not without one for long.
+    /// Handles a shutdown. A leader first transfers the leadership, so that the ensemble is without a leader
+    /// only briefly.
     pub(super) fn stop(&mut self, now: Now) {
         self.cx.transfer.begin_shutdown();
         if let Phase::Leading(leading) = &mut self.phase
             && leading.hand_over(None, now).is_ok()
         {
+            // The member withdraws when the transfer ends (see `role_gave_up`).
             return;
         }
         self.cx.transfer.answer(Ok(()), &mut self.cx.outbox);

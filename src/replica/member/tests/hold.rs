@@ -1,4 +1,4 @@
-//! Client connections that are held through a change of leader.
+//! Tests of client connections that stay open through a change of leader.
 
 use super::*;
 use crate::proto::xid;
@@ -11,7 +11,7 @@ fn three() -> (Cluster, i64, [i64; 2]) {
     (cluster, leader, followers)
 }
 
-/// The xid and the error code of every frame that the client has received.
+/// Returns the xid and the error code of every frame that the client has received.
 fn received(client: &Client) -> Vec<(i32, i32)> {
     let header = |frame: Vec<u8>| ReplyHeader::decode(&mut Reader::new(&frame)).unwrap();
     frames(&client.conn).into_iter().map(header).map(|header| (header.xid, header.err)).collect()

@@ -1,4 +1,4 @@
-//! Ensembles in which most disks are empty, and one member has the only copy of the data.
+//! Tests of ensembles in which most disks are empty and one member has the only copy of the data.
 
 use super::*;
 use crate::disk::Disk as _;
@@ -12,14 +12,15 @@ fn as_in_production(config: &mut MemberConfig) {
     config.record_commits = true;
 }
 
-/// A stopped ensemble with `/kept`, in which only member 1 still has its disk.
+/// Returns a stopped ensemble in which `/kept` was created, and only member 1 still has its disk.
 fn only_one_disk_left(voters: i64) -> Cluster {
     let mut cluster = Cluster::new(voters, as_in_production);
     cluster.elect();
     let mut client = cluster.connect(1);
     assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
     cluster.pass(2000);
-    // The process is killed, but the machine keeps its power.
+    // Copy the disk including its unsynced writes, as if the process were killed but the machine kept
+    // running.
     let survivor = MemDisk::with(cluster.disks[&1].state());
     (1..=voters).for_each(|id| cluster.kill(id));
     cluster.disks = [(1, survivor)].into();
@@ -65,7 +66,7 @@ fn an_empty_member_that_has_heard_of_data_never_starts_a_new_ensemble() {
     cluster.start(1);
     cluster.start(2);
     cluster.pass(2 * WAIT_MS);
-    assert_eq!(cluster.leader(), None, "member 3 may have more");
+    assert_eq!(cluster.leader(), None, "member 3 may have more recent data");
     assert!(warned(&cluster, |warning| *warning == Warning::WaitsForVoters([ServerId(3)].into())));
     cluster.kill(1);
     cluster.start(3);

@@ -1,12 +1,14 @@
-//! Members that are cut off from their ensemble, and syncs that it has to confirm.
+//! Tests of the lease that limits a member's output to its clients after it loses contact with the ensemble,
+//! and of `sync` requests that a quorum must confirm.
 
 use super::*;
 
-/// A quarter of the timeout that [`Cluster::connect`] asks for.
+/// A quarter of the session timeout that [`Cluster::connect`] requests.
 const LEASE: Duration = Duration::from_secs(5);
 
 impl Cluster {
-    /// Whether the client's member would send to it after `delay`, if nothing happened until then.
+    /// Returns whether the client's member would still send to it after `delay`, if the lease were not
+    /// renewed in the meantime.
     fn may_send_after(&self, client: &Client, delay: Duration) -> bool {
         self.servers[&client.server].member.shared().may_send(&client.conn, self.now.mono + delay)
     }

@@ -1,4 +1,5 @@
-//! Members that elect, serve, fail and come back, wired by hand.
+//! Tests in which members elect a leader, serve clients, fail and restart, connected by the in-memory network
+//! in `net`.
 
 mod hold;
 mod last_copy;
@@ -23,7 +24,7 @@ impl Wake for NoWake {
     fn wake(&self) {}
 }
 
-/// A client of one member.
+/// A client that is connected to one member.
 struct Client {
     server: i64,
     conn: Arc<Conn>,
@@ -45,7 +46,7 @@ impl Cluster {
         self.open(server, SessionId::NONE, 20_000)
     }
 
-    /// Opens a new session, or resumes this one.
+    /// Resumes `session`, or opens a new session if it is `SessionId::NONE`.
     fn open(&mut self, server: i64, session: SessionId, timeout: i32) -> Client {
         let peer = "127.0.0.1:4000".parse().unwrap();
         let conn = Conn::new(ConnId(self.now.mono.0), peer, false, self.now, Arc::new(NoWake));
@@ -66,7 +67,7 @@ impl Cluster {
         Client { server, conn, xid: 0 }
     }
 
-    /// One request, and the code of its reply.
+    /// Sends one request, and returns the error code of its reply, or `None` if there is no reply yet.
     fn ask(&mut self, client: &mut Client, op: OpCode, request: &Asked<'_>) -> Option<i32> {
         client.xid += 1;
         let mut body = Vec::new();
@@ -92,7 +93,7 @@ impl Cluster {
         self.servers[&server].member.shared().store().tree.find(path).is_some()
     }
 
-    /// Every member shows the same state.
+    /// Asserts that all members have the same last zxid, digest and number of sessions.
     fn agree(&mut self) {
         self.pass(50);
         let shown = |s: &net::Server| {
@@ -120,7 +121,7 @@ fn frames(conn: &Conn) -> Vec<Vec<u8>> {
 fn three_members_elect_write_through_followers_lose_the_leader_and_go_on() {
     let mut cluster = Cluster::new(3, |_| {});
     let leader = cluster.elect();
-    assert_eq!(leader, 3, "equal histories: the largest number");
+    assert_eq!(leader, 3, "with equal histories, the highest server id wins");
     let (mut one, mut three) = (cluster.connect(1), cluster.connect(3));
     assert_eq!(cluster.create(&mut one, "/a"), Some(0), "through a follower");
     assert_eq!(cluster.create(&mut three, "/b"), Some(0), "at the leader");
@@ -137,7 +138,7 @@ fn three_members_elect_write_through_followers_lose_the_leader_and_go_on() {
     cluster.start(3);
     cluster.elect();
     cluster.agree();
-    assert!(cluster.exists(3, "/a") && cluster.exists(3, "/c"), "it was brought up");
+    assert!(cluster.exists(3, "/a") && cluster.exists(3, "/c"), "the restarted member has caught up");
 }
 
 #[test]
@@ -147,13 +148,13 @@ fn a_new_leader_needs_no_timer() {
     let before = cluster.now.mono;
     cluster.kill(3);
     cluster.settle();
-    assert_eq!(cluster.leader(), Some(2), "after kill -9, as fast as messages and syncs go");
+    assert_eq!(cluster.leader(), Some(2), "after kill -9, the election needs only messages and syncs, and no timeout");
     cluster.start(3);
     cluster.elect();
     let before_transfer = cluster.now.mono;
     cluster.give(2, MemberInput::Transfer { to: Some(ServerId(1)) });
     cluster.settle();
-    assert_eq!(cluster.leader(), Some(1), "after a hand-over with everybody there");
+    assert_eq!(cluster.leader(), Some(1), "after a leadership transfer with all members running");
     cluster.give(1, MemberInput::Stop);
     cluster.settle();
     cluster.kill(1);
@@ -181,7 +182,8 @@ fn without_a_quorum_nothing_is_acknowledged() {
     let leader = cluster.elect();
     cluster.agree();
     let mut client = cluster.connect(leader);
-    // The old leader had it durably, hence it is history now: not acknowledged is not undone.
+    // The old leader had logged the write durably, so it became part of the history. A write that was never
+    // acknowledged may still take effect.
     assert_eq!(cluster.create(&mut client, "/lost"), Some(-110));
 }
 
@@ -219,7 +221,7 @@ fn the_leadership_is_handed_over_on_request_and_at_stop() {
     cluster.give(3, MemberInput::Transfer { to: Some(ServerId(1)) });
     cluster.settle();
     assert_eq!(cluster.servers[&3].transferred, [Ok(())]);
-    assert_eq!(cluster.elect(), 1, "the one that was chosen, though its number is the smallest");
+    assert_eq!(cluster.elect(), 1, "the requested member leads, although it has the lowest id");
     cluster.give(2, MemberInput::Transfer { to: None });
     cluster.settle();
     assert_eq!(cluster.servers[&2].transferred, [Err("this member does not lead".to_owned())]);
@@ -252,7 +254,7 @@ fn a_member_without_room_comes_back_when_its_log_can_go_on() {
     assert_eq!(cluster.servers[&1].member.role(), ServerRole::Stopped, "nothing can be logged");
     cluster.give(1, word(0));
     cluster.pass(100);
-    assert_eq!(cluster.servers[&1].member.role(), ServerRole::Follower, "nothing may grow, and it follows");
+    assert_eq!(cluster.servers[&1].member.role(), ServerRole::Follower, "space is still low, but the log can be written, so the member follows");
     let mut one = cluster.connect(1);
     assert_eq!(cluster.create(&mut one, "/a"), Some(0));
     cluster.agree();
@@ -313,7 +315,7 @@ fn members_that_lag_are_brought_up_from_the_log_and_by_snapshot() {
     assert!(cluster.exists(1, "/n0") && cluster.exists(1, "/n29"));
 }
 
-/// Changes the tree of one member behind everybody's back.
+/// Modifies the tree of one member directly, without a transaction in the log.
 fn falsify(cluster: &Cluster, server: i64) {
     let shared = cluster.servers[&server].member.shared();
     let tree = &mut shared.store_mut().tree;
@@ -343,7 +345,7 @@ fn a_member_whose_tree_differs_learns_it_anew() {
     cluster.elect();
     cluster.agree();
     let mut client = cluster.connect(1);
-    assert_eq!(cluster.create(&mut client, "/d"), Some(0), "they serve again, from their disks");
+    assert_eq!(cluster.create(&mut client, "/d"), Some(0), "the members serve again after reloading their trees from disk");
 }
 
 #[test]
@@ -355,12 +357,12 @@ fn an_uncommitted_tail_is_cut() {
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.servers.get_mut(&id).unwrap().stalled = true;
     }
-    assert_eq!(cluster.create(&mut client, "/cut"), None, "only the leader has it durably");
+    assert_eq!(cluster.create(&mut client, "/cut"), None, "the write is durable only on the leader");
     cluster.kill(leader);
     for s in cluster.servers.values_mut() {
         s.stalled = false;
     }
-    // What the followers had received and not synced is lost with them.
+    // Killing the followers discards the proposal that they had received but not synced.
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.kill(id);
         cluster.start(id);

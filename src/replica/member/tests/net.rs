@@ -1,8 +1,7 @@
-//! Members in one process: bytes between them, a disk in memory below each, one clock.
+//! A test ensemble in one process. The members exchange encoded packets, each has an in-memory disk, and all
+//! share one virtual clock.
 //!
-//! # Invariants
-//!
-//! * Everything happens in one order, which only the inputs decide.
+//! The ensemble is deterministic: the order of events depends only on the inputs.
 
 use super::super::*;
 use crate::config::quorum::Ensemble;
@@ -34,7 +33,7 @@ fn rules() -> Rules {
     rules
 }
 
-/// One end of a connection.
+/// One end of a link.
 #[derive(Default)]
 struct End {
     other: (i64, LinkId),
@@ -50,7 +49,7 @@ pub struct Server {
     pub roles: Vec<RoleChange>,
     pub transferred: Vec<Result<(), String>>,
     tree: crate::tree::TreeConfig,
-    /// Its disk answers nothing for now.
+    /// While this is set, the member's disk completes no operations.
     pub stalled: bool,
 }
 
@@ -60,11 +59,11 @@ pub struct Cluster {
     pub now: Now,
     /// The configuration of a member that starts for the first time.
     pub ensemble: Ensemble,
-    /// What the configuration files of each member say: active and proposed.
+    /// The contents of each member's configuration files: the active configuration and the proposed one.
     pub files: BTreeMap<i64, (Ensemble, Option<Ensemble>)>,
-    /// Answers to promotions.
+    /// The results of promotion requests.
     pub reports: Vec<PromotionReport>,
-    /// Warnings of all members, each with its sender.
+    /// The warnings of all members, each with the id of the member that logged it.
     pub warnings: Vec<(i64, Warning)>,
     cut_off: Vec<i64>,
     next_accepted: u64,
@@ -76,7 +75,7 @@ impl Cluster {
         Cluster::observed(voters, 0, adjust)
     }
 
-    /// Voters, and observers with the numbers behind theirs.
+    /// Starts an ensemble of voters and observers. The observers get the ids after those of the voters.
     pub fn observed(voters: i64, observers: i64, adjust: fn(&mut MemberConfig)) -> Cluster {
         let role = |i| if i > voters { "observer" } else { "participant" };
         let all = 1..=voters + observers;
@@ -147,7 +146,7 @@ impl Cluster {
         self.servers.insert(id, server);
     }
 
-    /// Kill -9: what was not synced is lost, connections break.
+    /// Crashes a member. Its unsynced writes are lost, and its connections break.
     pub fn kill(&mut self, id: i64) {
         let Some(server) = self.servers.remove(&id) else { return };
         drop(server.worker);
@@ -162,7 +161,7 @@ impl Cluster {
         }
     }
 
-    /// Cuts these members off from the others; none heals the network.
+    /// Partitions the given members from the others. An empty list heals the partition.
     pub fn cut_off(&mut self, ids: &[i64]) {
         self.cut_off = ids.to_vec();
         let ends = self.servers.iter().flat_map(|(id, s)| s.ends.values().map(|end| (*id, end.other)));
@@ -188,11 +187,11 @@ impl Cluster {
         }
     }
 
-    /// Carries everything until nothing moves.
+    /// Delivers messages and executes disk operations until there are none left. No time passes.
     pub fn settle(&mut self) {
         let (mut moved, mut last) = (true, Vec::new());
         for step in 0.. {
-            assert!(step < 20_000, "it never ends: {last:#?}");
+            assert!(step < 20_000, "the ensemble never becomes idle; the last outputs were: {last:#?}");
             if !std::mem::take(&mut moved) {
                 break;
             }
@@ -281,7 +280,8 @@ impl Cluster {
         }
     }
 
-    /// `relay`: at the port for observers, which a follower that serves has open.
+    /// Connects a link. With `relay`, it goes to the observer port, which is open only on a follower that is
+    /// serving clients.
     fn dial(&mut self, id: i64, link: LinkId, leader: i64, relay: bool) {
         self.next_accepted += 2;
         let accepted = LinkId(self.next_accepted);
@@ -354,7 +354,7 @@ impl Cluster {
         }
     }
 
-    /// Lets time pass, from one deadline to the next.
+    /// Advances the clock by `ms`, firing each timeout at its deadline.
     pub fn pass(&mut self, ms: u64) {
         let end = self.now.mono + Duration::from_millis(ms);
         self.settle();
@@ -369,7 +369,7 @@ impl Cluster {
         }
     }
 
-    /// The one leader that serves, with everybody else behind it.
+    /// Returns the leader that is serving clients, if there is one. Panics if there are two.
     pub fn leader(&self) -> Option<i64> {
         let mut serving = self.servers.iter().filter(|(_, s)| {
             s.member.role() == ServerRole::Leader && s.roles.last().is_some_and(|r| r.serving)
@@ -379,7 +379,7 @@ impl Cluster {
         leader
     }
 
-    /// Waits until a leader serves and everybody else is served by it.
+    /// Advances the clock until there is a leader and every member is serving clients. Returns the leader.
     pub fn elect(&mut self) -> i64 {
         for _ in 0..600 {
             self.pass(100);
@@ -390,6 +390,6 @@ impl Cluster {
             }
         }
         let roles: Vec<_> = self.servers.iter().map(|(id, s)| (id, s.roles.last())).collect();
-        panic!("no ensemble: {roles:?}");
+        panic!("the members did not all start serving: {roles:?}");
     }
 }

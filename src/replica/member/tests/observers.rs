@@ -1,4 +1,4 @@
-//! Observers behind followers.
+//! Tests of observers that connect to relaying followers.
 
 use super::*;
 
@@ -6,7 +6,7 @@ fn relays(config: &mut MemberConfig) {
     config.relays = true;
 }
 
-/// Whom the observer is connected to.
+/// Returns the member that the observer is connected to.
 fn master(cluster: &Cluster, observer: i64) -> i64 {
     cluster.servers[&observer].member.status().master.expect("it observes").0
 }
@@ -20,7 +20,7 @@ fn an_observer_learns_from_a_follower_and_its_clients_write_through_it() {
     let mut cluster = Cluster::observed(3, 1, relays);
     let leader = cluster.elect();
     let through = master(&cluster, 4);
-    assert_ne!(through, leader, "a follower serves it");
+    assert_ne!(through, leader, "the observer is connected to a follower");
     assert_eq!(cluster.servers[&through].member.status().synced_observers, 1);
     let (mut four, mut other) = (cluster.connect(4), cluster.connect(leader));
     assert_eq!(cluster.create(&mut four, "/a"), Some(0));
@@ -29,7 +29,8 @@ fn an_observer_learns_from_a_follower_and_its_clients_write_through_it() {
     assert!(cluster.exists(4, "/a") && cluster.exists(4, "/b"));
     assert_eq!(cluster.create(&mut four, "/b"), Some(-110));
     cluster.agree();
-    // The session of the observer's client lives by what the follower tells the leader.
+    // The session of the observer's client stays alive only because the follower forwards its activity to the
+    // leader.
     for round in 0..12 {
         cluster.pass(2_000);
         assert_eq!(sync(&mut cluster, &mut four), Some(0), "{round}");

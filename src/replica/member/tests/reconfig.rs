@@ -1,4 +1,4 @@
-//! Members whose ensemble changes.
+//! Tests of dynamic reconfiguration.
 
 use super::*;
 use crate::config::quorum::Ensemble;
@@ -10,12 +10,12 @@ fn cluster(voters: i64) -> Cluster {
         config.replica.reconfig_enabled = true;
         config.replica.providers.skip_acl = true;
         config.standalone_enabled = false;
-        // As in a server, the member's own line decides `peerType`.
+        // As in a real server, the member's own `server.N` line determines `peerType`.
         config.observer = config.ensemble.observers().any(|id| id.cast_signed() == config.me.0);
     })
 }
 
-/// What a reconfiguration is answered: the code, and the new configuration.
+/// Sends a reconfig request, and returns the error code and the new configuration from its reply.
 fn reconfig(
     cluster: &mut Cluster,
     client: &mut Client,
@@ -42,7 +42,7 @@ fn reconfig(
 }
 
 impl Cluster {
-    /// What the configuration node of a member says.
+    /// Returns the contents of `/zookeeper/config` on a member.
     fn config(&self, id: i64) -> String {
         let shared = self.servers[&id].member.shared();
         let store = shared.store();
@@ -50,7 +50,8 @@ impl Cluster {
         String::from_utf8(node.data().unwrap_or_default().to_vec()).unwrap()
     }
 
-    /// Every member has this configuration: in its files, in its node, in force, and none behind it.
+    /// Asserts that every member has the same active configuration, consisting of `members`, in its files, in
+    /// `/zookeeper/config` and in memory, and that no other one is proposed. Returns its version.
     fn configured(&self, members: &[u64]) -> u64 {
         let mut version = None;
         for (id, server) in &self.servers {
@@ -64,7 +65,7 @@ impl Cluster {
         version.unwrap()
     }
 
-    /// Starts a member that knows the ensemble and itself.
+    /// Starts a joining member, whose configuration lists the existing ensemble and itself.
     fn join(&mut self, id: i64, role: &str) {
         let text = format!("{}\nserver.{id}=h{id}:2888:3888:{role}\n", self.ensemble);
         let text: String =
@@ -87,7 +88,7 @@ fn the_first_leader_gives_the_first_configuration_its_version() {
     cluster.elect();
     cluster.start(leader);
     cluster.elect();
-    assert_eq!(cluster.configured(&[1, 2, 3]), version, "later leaders leave it");
+    assert_eq!(cluster.configured(&[1, 2, 3]), version, "later leaders do not change the version");
 }
 
 #[test]
@@ -118,7 +119,7 @@ fn a_member_joins_and_leaves_by_request_through_any_member() {
     cluster.pass(50);
     assert!(cluster.configured(&[2, 3, 4]) > version);
     cluster.agree();
-    // Three voters now: two of them go on without the third.
+    // There are now three voters, so two of them form a quorum without the third.
     cluster.kill(1);
     cluster.kill(2);
     cluster.elect();
@@ -134,7 +135,7 @@ fn a_joiner_that_lists_itself_as_an_observer_becomes_a_voter() {
         let leader = cluster.elect();
         cluster.join(joiner, "observer");
         cluster.elect();
-        assert_eq!(cluster.servers[&joiner].member.role(), ServerRole::Follower, "without a vote so far");
+        assert_eq!(cluster.servers[&joiner].member.role(), ServerRole::Follower, "the joiner is a non-voting follower so far");
         let mut client = cluster.connect(leader);
         let line = format!("server.{joiner}=h{joiner}:2888:3888:participant;2181");
         assert_eq!(reconfig(&mut cluster, &mut client, &line, "").map(|answer| answer.0), Some(0));
@@ -160,7 +161,7 @@ fn a_leader_that_leaves_gives_the_leadership_to_a_voter_without_an_election() {
         assert_eq!(
             server.member.vote().unwrap().election_epoch,
             -1,
-            "server.{id} took part in no round for it"
+            "server.{id} must get its role without an election"
         );
     }
     let mut two = cluster.connect(2);
@@ -209,7 +210,7 @@ fn a_proposed_configuration_is_completed_by_the_next_leader() {
     let mut cluster = cluster(3);
     assert_eq!(cluster.elect(), 3);
     let mut three = cluster.connect(3);
-    // Both followers log it, and the leader falls before it hears of that.
+    // Both followers log the proposal, but the leader crashes before it receives their acknowledgements.
     for id in [1, 2] {
         cluster.servers.get_mut(&id).unwrap().stalled = true;
     }

@@ -1,4 +1,4 @@
-//! Two sites of three: promotions, and what speaks against them.
+//! Tests of promotions, and of the reasons to refuse one, with two sites of three members each.
 
 use super::*;
 use crate::disk::Disk as _;
@@ -167,7 +167,7 @@ fn a_silent_site_is_waited_for_and_never_said_to_answer() {
     };
     assert!(!waits_at(5, "still answers"));
     assert!(waits_at(5, "has fallen silent"));
-    // A member that starts now has never heard the active site, unlike the others.
+    // Unlike the other members, one that starts now has never received a heartbeat from the active site.
     cluster.kill(4);
     cluster.start(4);
     cluster.pass(600);

@@ -1,4 +1,4 @@
-//! A member whose elected leader does not lead.
+//! Tests of a member that has elected a candidate which does not become the leader.
 
 use super::*;
 use crate::limits::REDIAL_LEADER_MS;
@@ -17,7 +17,8 @@ fn vote(from: i64, leader: i64, round: i64) -> MemberInput {
     MemberInput::Notification { from: ServerId(from), note }
 }
 
-/// Member 1 has elected member 2 in round 1. Returns the link that it is dialling.
+/// Returns an ensemble in which member 1 has elected member 2 in round 1, and the link on which it is
+/// connecting to member 2.
 fn dialling_two() -> (Cluster, LinkId) {
     let mut cluster = Cluster::new(3, |_| {});
     cluster.kill(2);
