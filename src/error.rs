@@ -1,187 +1,197 @@
-//! ZooKeeper's error codes and the culprit behind each refusal.
-//!
-//! # Invariants
-//!
-//! * One table maps causes to codes; codes are those of `KeeperException.Code`.
+//! ZooKeeper's error codes and process exit codes, and the categories with which Oxkeeper's error messages
+//! begin.
 
 use std::fmt;
 
-/// Error codes that a server can put into a reply header (`KeeperException.Code`).
+/// The result codes that can appear in a reply header (ZooKeeper's `KeeperException.Code`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, PartialOrd, Ord)]
 #[repr(i32)]
 pub enum Code {
     /// Success.
     Ok = 0,
-    /// Boundary of the system errors; an unexpected condition of the server.
+    /// An unexpected condition on the server. In ZooKeeper, this value also marks the start of the range of
+    /// system errors.
     SystemError = -1,
-    /// A multi's sub operation after the failing one.
+    /// The operation was not executed, because an earlier operation in the same multi failed.
     RuntimeInconsistency = -2,
     /// A data inconsistency was found.
     DataInconsistency = -3,
-    /// Client-side only.
+    /// The connection was lost. Only clients generate this code.
     ConnectionLoss = -4,
     /// The request could not be decoded.
     MarshallingError = -5,
-    /// Unknown op code, or a feature that is switched off.
+    /// The opcode is unknown, or the feature is disabled.
     Unimplemented = -6,
-    /// Client-side only.
+    /// The operation timed out. Clients generate this code; a server sends it only as a substitute for
+    /// `ThrottledOp`.
     OperationTimeout = -7,
-    /// Bad path, flag, TTL or reconfiguration text.
+    /// The path, flags, TTL or reconfiguration text is invalid.
     BadArguments = -8,
-    /// The session is not tracked.
+    /// The server does not know the session.
     UnknownSession = -12,
-    /// No quorum of the new configuration is in sync.
+    /// No quorum of the new configuration is in sync with the leader.
     NewConfigNoQuorum = -13,
     /// Another reconfiguration is pending.
     ReconfigInProgress = -14,
     /// The znode, or its parent, does not exist.
     NoNode = -101,
-    /// The ACL denies it.
+    /// The ACL does not permit the operation.
     NoAuth = -102,
-    /// Version, ACL version or configuration version differs.
+    /// The data, ACL or configuration version does not match the expected one.
     BadVersion = -103,
-    /// Ephemeral znodes have no children.
+    /// Ephemeral znodes cannot have children.
     NoChildrenForEphemerals = -108,
-    /// The znode exists.
+    /// The znode already exists.
     NodeExists = -110,
     /// The znode has children.
     NotEmpty = -111,
-    /// The session is closing or unknown.
+    /// The session has expired, is closing, or is unknown.
     SessionExpired = -112,
-    /// Empty list, unknown scheme or invalid id.
+    /// The ACL is empty, or contains an unknown scheme or an invalid ID.
     InvalidAcl = -114,
-    /// Authentication failed; the connection closes.
+    /// Authentication failed, and the connection is closed.
     AuthFailed = -115,
-    /// The session belongs to another server.
+    /// The session has moved to another server.
     SessionMoved = -118,
-    /// Write or sync on a read-only server.
+    /// A write or `sync` was sent to a read-only server.
     NotReadOnly = -119,
-    /// Ephemeral create on a local session.
+    /// A local session tried to create an ephemeral znode.
     EphemeralOnLocalSession = -120,
-    /// No such watch.
+    /// The watch does not exist.
     NoWatcher = -121,
     /// Reconfiguration is disabled.
     ReconfigDisabled = -123,
-    /// A request before the required authentication.
+    /// A request arrived before the client completed a required authentication.
     SessionClosedRequireSaslAuth = -124,
-    /// A hard quota is exceeded.
+    /// A hard quota would be exceeded.
     QuotaExceeded = -125,
-    /// The request waited too long in the throttle.
+    /// The request was throttled.
     ThrottledOp = -127,
 }
 
 impl Code {
-    /// The number on the wire.
+    /// Returns the code's number on the wire.
     pub const fn number(self) -> i32 {
         self as i32
     }
 
-    /// The code of a number; `None` for numbers that ZooKeeper does not define here.
+    /// Returns the code with this number, or `None` if it is not one of the codes above.
     pub fn from_number(n: i32) -> Option<Code> {
         ALL.iter().copied().find(|c| c.number() == n)
     }
 }
 
 impl Code {
-    /// What it means to whoever gets it, and what to do.
+    /// Returns the meaning of the code and the recommended remedy, for `docs/errors.md`.
     pub const fn explained(self) -> (&'static str, &'static str) {
         match self {
-            Code::Ok => ("the request was done", "nothing"),
+            Code::Ok => ("the request succeeded", "nothing"),
             Code::SystemError => {
-                ("the server's disk is nearly full, or it has failed", "look into the server's log")
+                ("the server's disk is nearly full or has failed", "check the server's log")
             }
             Code::RuntimeInconsistency => (
-                "this part of a multi was not tried: an earlier one failed",
-                "look at the part that has another code",
+                "this operation of a multi was not executed, because an earlier one failed",
+                "look for the operation that has a different error code",
             ),
             Code::DataInconsistency => (
-                "the server's data contradict themselves (Oxkeeper never sends it)",
-                "look into the server's log; oxkeeper fsck",
+                "the server's data is inconsistent (Oxkeeper never sends this code)",
+                "check the server's log, and run oxkeeper fsck",
             ),
             Code::ConnectionLoss => (
-                "the connection went away before the reply: the request may or may not have been done",
-                "read before you repeat it; check that the server runs and serves, and jute.maxbuffer",
+                "the connection was lost before the reply arrived, so the request may or may not have \
+                 taken effect",
+                "read the current state before you retry; check that the server is running and serving, \
+                 and that the request fits into jute.maxbuffer",
             ),
             Code::MarshallingError => {
                 ("the request cannot be decoded", "update the client; check jute.maxbuffer on both sides")
             }
             Code::Unimplemented => (
-                "the operation is not known here, or is switched off",
-                "TTL znodes: extendedTypesEnabled=true; reconfig needs an ensemble; otherwise use a client of a release up to 3.9",
+                "the server does not support the operation, or the feature is disabled",
+                "for TTL znodes, set extendedTypesEnabled=true; reconfig requires an ensemble; \
+                 otherwise use a client of release 3.9 or earlier",
             ),
             Code::OperationTimeout => (
-                "the client waited for too long (set by the client itself)",
-                "look at the server's load: mntr",
+                "the client timed out waiting for the reply (the client sets this code itself)",
+                "check the server's load with mntr",
             ),
             Code::BadArguments => (
-                "the path, flag, time to live or member is not valid, or the znode is a built-in one that cannot be deleted",
+                "the path, flags, TTL or member specification is invalid, or the znode is built in and \
+                 cannot be deleted",
                 "correct the request",
             ),
-            Code::UnknownSession => ("the session is not known any more", "open a new session"),
+            Code::UnknownSession => ("the server no longer knows the session", "open a new session"),
             Code::NewConfigNoQuorum => (
-                "too few members of the new configuration are in step",
-                "wait until they follow: oxkeeper status, then repeat it",
+                "too few members of the new configuration are in sync with the leader",
+                "wait until oxkeeper status shows them as followers, then retry",
             ),
             Code::ReconfigInProgress => {
-                ("another change of the ensemble is under way", "repeat it when that one is done")
+                ("another reconfiguration is in progress", "retry when it has finished")
             }
             Code::NoNode => (
-                "there is no such znode, or its parent is missing",
-                "create it; a chroot stands in front of the path",
+                "the znode or its parent does not exist",
+                "create it; if the client uses a chroot, remember that it is prepended to the path",
             ),
             Code::NoAuth => (
-                "the ACL does not allow it",
-                "oxkeeper acl can <principal> <permission> <path> says which entry decides",
+                "the ACL does not permit the operation",
+                "run oxkeeper acl can <principal> <permission> <path> to see which ACL entry applies",
             ),
             Code::BadVersion => {
-                ("somebody else changed it since it was read", "read it again, then repeat the change")
+                ("the znode has changed since the client read it", "read it again, then retry the change")
             }
             Code::NoChildrenForEphemerals => {
-                ("an ephemeral znode cannot have children", "create it below a persistent one")
+                ("an ephemeral znode cannot have children", "create the znode under a persistent parent")
             }
             Code::NodeExists => (
-                "the znode exists already",
-                "use the one that is there; a sequential name: the counter of a restored parent is behind",
+                "the znode already exists",
+                "use the existing znode; if a sequential create fails this way, the parent was restored \
+                 with a sequence counter that is too low",
             ),
-            Code::NotEmpty => ("the znode has children", "delete them first: deleteall"),
+            Code::NotEmpty => ("the znode has children", "delete the children first, for example with deleteall"),
             Code::SessionExpired => (
-                "nothing was heard of the session for longer than its time-out, or it was closed",
-                "open a new session and create its ephemeral znodes and watches again; look for long pauses of client, network or disk",
+                "the server did not hear from the client within the session timeout, or the session was \
+                 closed",
+                "open a new session and recreate its ephemeral znodes and watches; look for long pauses \
+                 in the client, the network or the disk",
             ),
             Code::InvalidAcl => (
-                "the ACL is empty, or an entry names a scheme that is not configured or an id that is not valid",
-                "correct the entry; for sasl configure authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+                "the ACL is empty, or an entry has a scheme that is not configured or an invalid id",
+                "correct the entry; for the sasl scheme, set \
+                 authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
             ),
             Code::AuthFailed => (
-                "the identity was refused; the connection ends",
-                "the server's log line has the reason code; see below",
+                "authentication failed, and the connection is closed",
+                "find the reason code in the server's log, and look it up below",
             ),
             Code::SessionMoved => (
-                "the session has moved to another server; the old connection ends without a reply",
-                "reconnect; clients do so by themselves",
+                "the session has moved to another server; the old connection is closed without a reply",
+                "reconnect; client libraries do this automatically",
             ),
             Code::NotReadOnly => (
-                "the server is without a quorum and serves reads alone",
-                "wait for the quorum; oxkeeper status on each member",
+                "the server has no quorum and serves only reads",
+                "wait for the quorum to return; run oxkeeper status on each member",
             ),
             Code::EphemeralOnLocalSession => {
-                ("a local session cannot own an ephemeral znode", "localSessionsUpgradingEnabled=true")
+                ("a local session cannot own an ephemeral znode", "set localSessionsUpgradingEnabled=true")
             }
-            Code::NoWatcher => ("there is no such watch", "nothing: it fired, or was never set"),
+            Code::NoWatcher => ("there is no such watch", "nothing: the watch has already fired, or was never set"),
             Code::ReconfigDisabled => {
-                ("changes of the ensemble are switched off", "reconfigEnabled=true on every member")
+                ("reconfiguration is disabled", "set reconfigEnabled=true on every member")
             }
             Code::SessionClosedRequireSaslAuth => (
-                "a login is required before anything else, or it failed; the connection ends",
-                "configure the client's login: oxkeeper doctor jaas",
+                "the server requires authentication, and the client did not authenticate or failed to; \
+                 the connection is closed",
+                "configure the client's authentication, and check it with oxkeeper doctor jaas",
             ),
             Code::QuotaExceeded => (
-                "a hard quota or the limit of a subtree does not allow it",
-                "listquota <path>; delete something, or raise it: setquota, limit.<name>.*",
+                "the request would exceed a hard quota or a subtree limit",
+                "check the usage with listquota <path>; then delete znodes, or raise the limit with \
+                 setquota or limit.<name>.*",
             ),
             Code::ThrottledOp => (
                 "the request waited longer than throttled_op_wait_time, or would exceed limit.<name>.watches",
-                "send fewer requests at once, or set fewer watches; look at the top talkers",
+                "send fewer requests at once, or set fewer watches; the metric oxkeeper_top_principals \
+                 shows the busiest clients",
             ),
         }
     }
@@ -220,20 +230,21 @@ pub const ALL: &[Code] = &[
     Code::ThrottledOp,
 ];
 
-/// Who has to act. Every error text of the server starts from one of these.
+/// The party responsible for an error. Error messages begin with it, as in `disk: ...`, to show the operator
+/// where to look.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Culprit {
-    /// A client sent something it should not.
+    /// A client sent an invalid request.
     Client,
-    /// Another member of the ensemble did.
+    /// Another member of the ensemble sent invalid data.
     Peer,
-    /// The storage medium, or what lies on it.
+    /// The disk failed, or the data on it is damaged.
     Disk,
-    /// The operator's configuration.
+    /// The configuration is wrong.
     Config,
-    /// Nobody is wrong; a rule said no.
+    /// Nothing is broken, but a rule or a limit does not allow the operation.
     Refused,
-    /// We are: an invariant of the server does not hold.
+    /// Oxkeeper has a bug: one of its invariants does not hold.
     Bug,
 }
 
@@ -250,32 +261,33 @@ impl fmt::Display for Culprit {
     }
 }
 
-/// Exit codes of the process (`ExitCode` of the reference), so that scripts keep working.
+/// The exit statuses of the process. They match ZooKeeper's `ExitCode`, so that existing scripts keep
+/// working.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[repr(i32)]
 pub enum ExitCode {
-    /// Ended as asked.
+    /// The server stopped normally.
     Finished = 0,
-    /// Anything without a code of its own, a damaged database among them.
+    /// An error that has no specific status, such as a damaged database.
     Unexpected = 1,
-    /// Bad command line or configuration.
+    /// The command line or the configuration is invalid.
     Invocation = 2,
-    /// A data directory is missing, foreign or not writable.
+    /// A data directory is missing, does not belong to this server, or is not writable.
     DataDir = 3,
     /// The admin server cannot start.
     AdminServer = 4,
-    /// A snapshot cannot be written.
+    /// A snapshot cannot be written. Only ZooKeeper exits with this status.
     Snapshot = 10,
-    /// A COMMIT does not match the oldest pending proposal.
+    /// A COMMIT does not match the oldest pending proposal. Only ZooKeeper exits with this status.
     UnmatchedCommit = 12,
-    /// An unexpected packet of the leader, or a truncation that failed.
+    /// The leader sent an unexpected packet, or a truncation failed. Only ZooKeeper exits with this status.
     QuorumPacket = 13,
     /// The quorum or election port cannot be bound.
     QuorumPort = 14,
 }
 
 impl ExitCode {
-    /// The number for the operating system.
+    /// Returns the numeric exit status.
     pub const fn number(self) -> i32 {
         self as i32
     }
@@ -295,35 +307,37 @@ impl ExitCode {
         ExitCode::QuorumPort,
     ];
 
-    /// What it means, and what to do.
+    /// Returns the meaning of the exit status and the recommended remedy, for `docs/errors.md`.
     pub const fn explained(self) -> (&'static str, &'static str) {
         match self {
-            ExitCode::Finished => ("the server ended as it was asked to", "nothing"),
+            ExitCode::Finished => ("the server stopped normally", "nothing"),
             ExitCode::Unexpected => (
-                "something without a code of its own",
-                "the last line of the log names the cause, and mostly the cure",
+                "an error that has no specific exit status",
+                "the last line of the log gives the cause, and usually the remedy",
             ),
             ExitCode::Invocation => {
-                ("command line or configuration are wrong; nothing was served", "oxkeeper check <zoo.cfg>")
+                ("the command line or the configuration is invalid, so the server did not start", "run oxkeeper check <zoo.cfg>")
             }
             ExitCode::DataDir => (
-                "a data directory is missing, not writable or in use, or its epochs do not fit",
-                "correct dataDir, dataLogDir or their owner; see the messages of storage",
+                "a data directory is missing, not writable or in use, or its epoch files do not match \
+                 its data",
+                "correct dataDir and dataLogDir, or the ownership of those directories; see the storage \
+                 messages",
             ),
             ExitCode::AdminServer => {
                 ("the admin server cannot start", "correct the admin.* keys, or free the port")
             }
-            ExitCode::Snapshot => ("ZooKeeper only: a snapshot failed", "Oxkeeper logs it and goes on"),
+            ExitCode::Snapshot => ("ZooKeeper only: a snapshot failed", "Oxkeeper logs the failure and keeps running"),
             ExitCode::UnmatchedCommit => (
-                "ZooKeeper only: the leader committed something else than what was proposed",
-                "Oxkeeper leaves the leader and joins again",
+                "ZooKeeper only: the leader committed a different transaction than it proposed",
+                "Oxkeeper disconnects from the leader and rejoins",
             ),
             ExitCode::QuorumPacket => (
-                "ZooKeeper only: an unexpected packet of the leader, or a failed truncation",
-                "Oxkeeper joins again; after a failure of its disk it ends with 1",
+                "ZooKeeper only: the leader sent an unexpected packet, or a truncation failed",
+                "Oxkeeper rejoins the leader; if its disk has failed, it exits with status 1",
             ),
             ExitCode::QuorumPort => {
-                ("quorum or election port cannot be bound", "free the port, or correct the server lines")
+                ("the quorum port or the election port cannot be bound", "free the port, or correct the server.N lines")
             }
         }
     }

@@ -1,9 +1,10 @@
-//! Oxkeeper: a hardened coordination server, drop-in for Apache ZooKeeper 3.9.
+//! Oxkeeper is a hardened coordination server and a drop-in replacement for Apache ZooKeeper 3.9.
 //!
 //! # Layers
 //!
-//! Everything that decides is pure: bytes, time and random numbers come in as arguments, decisions go out as values.
-//! Files, sockets, clocks and threads belong to the I/O layer, L4 and above.
+//! All decision-making code is free of I/O. It receives bytes, the time and random numbers as arguments, and
+//! returns its decisions as values. This lets the simulator run the same code as production. Real files,
+//! sockets, clocks and threads are used only in the I/O layers, L4 and above.
 //!
 //! | layer | modules |
 //! |---|---|
@@ -15,14 +16,15 @@
 //! | L4 | [`os`], [`tls`], [`kerberos`], [`client`], [`net`], [`server`], [`admin`], [`metrics`], [`audit`] |
 //! | L5 | [`cli`] |
 //!
-//! `tests/architecture.rs` lists which module may import which, and fails with the file and line that breaks it.
+//! `tests/architecture.rs` defines which modules may import which, and reports the file and line of any
+//! violation.
 //!
 //! # Invariants
 //!
-//! * Whatever is told to a client or to another member as durable was built from a [`disk::Durable`], which only a
-//!   completed sync makes.
-//! * Below L4 there is no clock, file, thread, socket or entropy.
-//! * Same inputs, same outputs, byte for byte.
+//! * Telling a client or another member that something is durable requires a [`disk::Durable`] value. Only a
+//!   completed sync creates one, unless `forceSync=no` is set.
+//! * Code below L4 does not directly access clocks, files, threads, sockets or sources of randomness.
+//! * Code below L4 is deterministic: the same inputs produce the same outputs, byte for byte.
 
 pub mod error;
 pub mod limits;

@@ -1,8 +1,12 @@
-//! Every bound of the server: a constant, its reason, and the error past it.
+//! All size limits, timeouts and intervals of the server, in one place.
+//!
+//! The comment on each constant says what it limits and in which unit, and where relevant why it has this
+//! value and what happens when it is exceeded. The constants for specific subsystems are defined in
+//! submodules and re-exported here.
 //!
 //! # Invariants
 //!
-//! * A decoder consults its bound before it allocates.
+//! * A decoder checks a length against its limit before it allocates memory for it.
 
 mod crowds;
 mod election;
@@ -36,484 +40,563 @@ pub use steps::*;
 pub use threads::*;
 pub use watches::*;
 
-/// Default of `jute.maxbuffer`: the largest client frame body and the largest reply
-/// that our own client accepts, bytes. Past it the connection is closed.
+/// Default of `jute.maxbuffer`, in bytes. It limits the size of a client's request, and of a reply that the
+/// built-in client accepts. A larger frame closes the connection.
 pub const DEFAULT_JUTE_MAX_BUFFER: usize = 0xf_ffff;
 
-/// Elements of a vector for which room is made before they were seen. A longer vector is
-/// read to its end first: one that breaks off costs nothing.
+/// Maximum number of elements that the decoder allocates for a vector based on its declared length alone. A
+/// longer vector is first scanned to its end, so that a truncated one causes no allocation.
 pub const VECTOR_AT_ONCE: usize = 64;
 
-/// Longest string with malformed UTF-8 that is taken, each bad byte replaced by three as
-/// Java does, bytes; past it MARSHALLINGERROR. No name or path of a client is near it.
+/// Maximum length of a string with malformed UTF-8 that is accepted, in bytes. As in Java, each invalid byte
+/// becomes a three-byte replacement character. A longer malformed string fails with MARSHALLINGERROR. Real
+/// names and paths are far shorter.
 pub const LOSSY_STRING: usize = 8 << 10;
 
-/// Longest rest of a frame whose multi is decoded without having been read to its end
-/// first, bytes: its parts stay below 64 KiB of memory.
+/// Maximum size of a multi that is decoded in a single pass, in bytes. Its decoded operations then take less
+/// than 64 KiB of memory. A larger multi is first scanned to its end, before memory is allocated for it.
 pub const MULTI_AT_ONCE: usize = 2 << 10;
 
-/// Longest text of a diagnostic that quotes peer input, characters.
+/// Maximum number of characters of untrusted input that a message quotes. Longer input is truncated.
 pub const QUOTED_INPUT: usize = 200;
 
-/// Most sub-operations of one multi that are decoded; past it MARSHALLINGERROR.
-/// Every sub-operation needs 9 bytes of header, so a 1 MiB frame holds fewer.
+/// Maximum number of operations in a multi. Beyond it, decoding fails with MARSHALLINGERROR. Each operation
+/// has a 9-byte header, so a request of the default maximum size (1 MiB) cannot reach this limit.
 pub const MULTI_OPS: usize = 200_000;
 
-/// Length of a session password, bytes.
+/// Length of a session password, in bytes.
 pub const PASSWORD_LENGTH: usize = 16;
 
-// Logins.
+// Failed authentications.
 
-/// How long a connection that was refused at the end of its exchange is kept before it is closed, ms: a
-/// client that believes itself logged in comes back at once.
+/// Delay before closing a connection whose authentication was refused in the last step of the exchange, in
+/// milliseconds. Such a client believes that it has authenticated, and would reconnect immediately.
 pub const LATE_REFUSAL_MS: u64 = 1000;
 
-/// Refused logins after which a connection is kept where `allowSaslFailedClients` asks for it. Clients that take the
-/// reply for the next round of the same login begin again and again: the next refusal closes the connection.
+/// Number of failed authentications that one connection survives when `allowSaslFailedClients` is set. The
+/// next failure closes the connection. The limit is needed because some clients mistake the reply for the
+/// next round of the exchange, and retry forever.
 pub const REFUSED_LOGINS_KEPT: u32 = 3;
 
-/// Refused logins that an address may have in a row before its tokens wait in the slow lane of logins.
+/// Number of failed authentications that an address may accumulate before its further attempts go to the slow
+/// queue (see [`GSS_SLOW_QUEUE`]).
 pub const REFUSALS_IN_A_ROW: f64 = 200.0;
 
-/// Refused logins that are forgiven in a second.
+/// Rate at which an address's count of failed authentications decreases, per second.
 pub const REFUSALS_FORGIVEN: f64 = 50.0;
 
-/// Addresses whose refusals are remembered; beyond, the most forgiven ones are forgotten first.
+/// Maximum number of addresses whose failed authentications are tracked. When the table is full, the
+/// addresses with the lowest counts are dropped.
 pub const REFUSAL_SOURCES: usize = 4096;
 
-/// Entries in each of the two generations of the replay cache that is used with MIT Kerberos before 1.18. With the
-/// default clock skew this allows 5,800 authentications a second, in 70 MB of memory per generation.
+/// Maximum number of entries in each of the two generations of the replay cache that is used with MIT
+/// Kerberos before 1.18. While the current generation is full, authentications fail. With the default clock
+/// skew, this allows 5,800 authentications per second and takes 70 MB of memory per generation.
 pub const REPLAY_CACHE_ENTRIES: usize = 3_500_000;
-/// Clock skew of a client from which on it is worth a warning, ms; Kerberos refuses at 300 s.
+/// Clock skew of a client from which a warning is logged, in milliseconds. Kerberos rejects clients at a skew
+/// of 300 seconds.
 pub const SKEW_WARNING_MS: i64 = 60_000;
 
-/// How often sessions without a login are looked through, ms.
+/// Interval at which the server checks for sessions that have not authenticated in time, in milliseconds.
 pub const WITHOUT_LOGIN_SWEEP_MS: u64 = 250;
 
-/// Connections whose time is over that are closed at once; the next portion follows [`CLOSED_APART_MS`] later, so
-/// that requests of others stand behind a few ends, not behind thousands. Two thousand a second end so, and a thousand
-/// more for each second by which the first of them is late.
+/// Number of timed-out connections that are closed in one batch. Batches are [`CLOSED_APART_MS`] apart, so
+/// that other clients' requests queue behind a few closes rather than thousands.
+///
+/// This closes 2,000 connections per second. The rate rises by 1,000 for each second by which the oldest of
+/// them is overdue.
 pub const CLOSED_AT_ONCE: usize = 2;
 
-/// Time between two portions of connections that are closed, ms.
+/// Interval between two batches of timed-out connections being closed, in milliseconds.
 pub const CLOSED_APART_MS: u64 = 1;
 
-// What doctor reads.
+// Input of `oxkeeper doctor`.
 
-/// Longest answer of a KDC, bytes; past it the answer is none of a KDC's. Tickets with the authorization data of
-/// Active Directory reach 48 KiB, a datagram 64 KiB.
+/// Maximum size of a reply from a KDC, in bytes. A larger reply is taken to mean that the peer is not a KDC.
+/// Tickets with Active Directory authorization data reach 48 KiB, and a UDP datagram 64 KiB.
 pub const KDC_ANSWER_BYTES: usize = 128 << 10;
 
-/// Longest krb5.conf, bytes; what is behind is not read. Real ones have a few KiB.
+/// Maximum number of bytes read from a `krb5.conf` file. The rest is ignored. Real files have a few KiB.
 pub const KRB5_CONF_BYTES: usize = 1 << 20;
 
-/// Most files that a krb5.conf is made of; past it an include is not followed (files may include themselves).
+/// Maximum number of files that make up a Kerberos configuration. Further includes are reported and not
+/// followed. The limit is needed because files may include each other in a cycle.
 pub const KRB5_CONF_FILES: usize = 64;
 
-// Names.
+// Kerberos names.
 
-/// Longest Kerberos name, and longest short name that a rule may make of one, bytes; past it
-/// NAME_SHAPE or NAME_NO_RULE. Host names end at 255, and so do realms in practice.
+/// Maximum length, in bytes, of a Kerberos principal and of the short name that a rule derives from it. A
+/// longer one is refused with `NAME_SHAPE` or `NAME_NO_RULE`. Host names have at most 255 bytes, and in
+/// practice so do realms.
 pub const PRINCIPAL_MAX: usize = 1024;
 
-/// Longest `security.auth_to_local`, bytes: hundreds of rules. Past it the start is refused.
+/// Maximum length of `security.auth_to_local`, in bytes, which is enough for hundreds of rules. With a longer
+/// value, the server refuses to start.
 pub const AUTH_TO_LOCAL_BYTES: usize = 64 << 10;
 
-/// Most rules of `security.auth_to_local`; past it the start is refused. Each is tried at a login.
+/// Maximum number of rules in `security.auth_to_local`, which is bounded because an authentication may have
+/// to try all of them. With more, the server refuses to start.
 pub const AUTH_TO_LOCAL_RULES: usize = 512;
 
-/// Largest compiled pattern of a rule, bytes; past it the start is refused. Usual ones take a few KiB.
+/// Maximum compiled size of the regular expression in one rule, in bytes. With a larger one, the server
+/// refuses to start. Typical expressions take a few KiB.
 pub const NAME_PATTERN_BYTES: usize = 64 << 10;
 
 // Administration.
 
-/// Longest answer to a four-letter word, bytes; a longer list is cut, and says
-/// so. About 80,000 connections or 100,000 watches.
+/// Maximum size of the response to a four-letter word, in bytes. This is enough for about 80,000 connections
+/// or 100,000 watches. A longer response is truncated, with a note that says so.
 pub const FOUR_LETTER_ANSWER: usize = 8 << 20;
 
-/// Answers to expensive four-letter words (`cons`, `dump`, `stat`, `wchc`,
-/// `wchp`) that may be under way at once; past it the word is refused in words.
+/// Maximum number of expensive four-letter words (`cons`, `dump`, `stat`, `wchc`, `wchp`) that are processed
+/// concurrently. Further ones are refused with an explanatory message.
 pub const FOUR_LETTER_AT_ONCE: usize = 4;
 
-/// Expensive four-letter words answered per second in the long run; past it the
-/// word is refused in words.
+/// Sustained rate of expensive four-letter words, per second. Beyond it, they are refused with an explanatory
+/// message.
 pub const FOUR_LETTER_PER_SECOND: u64 = 20;
 
-/// Expensive four-letter words answered in one go after a pause.
+/// Number of expensive four-letter words that are accepted in a burst after an idle period.
 pub const FOUR_LETTER_BURST: u64 = 40;
-// Our own client.
+// The built-in client.
 
-/// Requests of one client handle that wait to be sent; a caller beyond it waits.
+/// Maximum number of requests queued for sending in one client. When the queue is full, callers wait.
 pub const CLIENT_PENDING: usize = 4096;
 
-/// Requests that a client takes off its queue at once.
+/// Maximum number of requests that the client takes from its queue at a time.
 pub const CLIENT_BATCH: usize = 256;
 
-/// Bytes that wait to be written before a client takes further requests.
+/// Amount of unsent output, in bytes, at which the client stops taking requests from its queue.
 pub const CLIENT_OUT_HIGH_WATER: usize = 1 << 20;
 
-/// Events that nobody has read; past it the session is given up, because the owner
-/// would see a past without knowing.
+/// Maximum number of events that the client buffers until the application reads them. Beyond it, the client
+/// gives up the session, because silently dropping events would leave the application with a stale view.
 pub const CLIENT_EVENT_BACKLOG: usize = 1 << 20;
 
-/// Largest setWatches request of a reconnecting client, bytes, as Java's client.
+/// Maximum size of one `setWatches` request that the client sends after reconnecting, in bytes. More watches
+/// are split over several requests. The Java client uses the same size.
 pub const CLIENT_SET_WATCHES_BYTES: usize = 128 * 1024;
 
-/// Tokens of one SASL conversation; a server that wants more is refused.
+/// Maximum number of rounds in the client's SASL exchange. If the server asks for more, the authentication
+/// fails.
 pub const CLIENT_SASL_ROUNDS: i32 = 32;
 
-/// First and longest pause before a client connects again, ms.
+/// Initial backoff before the client reconnects, in milliseconds. It doubles up to
+/// [`CLIENT_RECONNECT_MAX_MS`].
 pub const CLIENT_RECONNECT_MIN_MS: u64 = 20;
-/// See [`CLIENT_RECONNECT_MIN_MS`].
+/// Maximum backoff before the client reconnects, in milliseconds.
 pub const CLIENT_RECONNECT_MAX_MS: u64 = 1000;
 
-/// Longest time without a ping, ms, whatever the session's time-out, as Java's client.
+/// Maximum time for which the client sends nothing before it pings, in milliseconds, however long the session
+/// timeout is. The Java client uses the same value.
 pub const CLIENT_PING_MAX_MS: u64 = 10_000;
 
-/// First and longest pause in the search of a read/write server, ms, as Java's client.
+/// Initial interval at which a client connected to a read-only server probes for a read-write server, in
+/// milliseconds. As in the Java client, it doubles up to [`CLIENT_SEEK_MAX_MS`].
 pub const CLIENT_SEEK_MIN_MS: u64 = 100;
-/// See [`CLIENT_SEEK_MIN_MS`].
+/// Maximum interval between two probes for a read-write server, in milliseconds.
 pub const CLIENT_SEEK_MAX_MS: u64 = 60_000;
 
-/// Largest configuration text read: zoo.cfg, a dynamic configuration, java.env, a JAAS
-/// file. Real ones have a few KiB; past it the file is named and refused.
+/// Maximum size of a configuration file (`zoo.cfg`, a dynamic configuration, `java.env` or a JAAS file), in
+/// bytes. A larger file is rejected with an error that names it. Real files have a few KiB.
 pub const CONFIG_MAX_BYTES: usize = 1 << 20;
 
-/// Most `server.N` members of an ensemble: server ids of TTL-enabled ensembles end at
-/// 254, and no ensemble is near it. Past it the configuration is refused.
+/// Maximum number of `server.N` entries. A configuration with more is rejected. Real ensembles are far
+/// smaller; with TTL nodes enabled, server IDs cannot even exceed 254.
 pub const CONFIG_MAX_MEMBERS: usize = 1024;
 // Client connections.
 
-/// Bytes that one read of a client connection takes at most; the buffer belongs to
-/// the worker thread, not to the connection.
+/// Maximum number of bytes per read from a client connection. There is one buffer of this size per worker
+/// thread, not per connection.
 pub const READ_BUFFER: usize = 64 << 10;
 
-/// Reads of one connection before the other connections of the thread get their turn.
+/// Maximum number of consecutive reads from one connection before the thread serves its other connections.
 pub const READS_PER_POLL: usize = 4;
 
-/// Outgoing bytes of a connection above which no further request of it is looked at,
-/// until its client has read: keeps the work of one client in the processor's cache.
+/// Amount of unsent output, in bytes, at which the server stops processing a connection's requests until the
+/// client has read some of it. The value is small enough to keep one client's data in the CPU cache.
 pub const OUTGOING_HIGH_WATER: usize = 256 << 10;
 
-/// Outgoing bytes above which a connection that does not take any is closed: one
-/// reply of any size fits, a client that never reads its events does not.
+/// Amount of unsent output, in bytes, above which a connection is closed as a slow reader. The value has room
+/// for a single very large reply, but stops a client that never reads its events from accumulating them.
 pub const OUTGOING_HARD: usize = 64 << 20;
 
-/// Largest output buffer that a worker thread keeps for its next connection, bytes.
+/// Maximum capacity of an output buffer that a worker thread keeps for reuse, in bytes. Larger buffers are
+/// freed.
 pub const SCRATCH_OUT_KEPT: usize = 1 << 20;
 
-/// Listen backlog when `clientPortListenBacklog` does not say: connects that wait
-/// while the accept loop is busy. The kernel bounds it by `somaxconn`.
+/// The listen backlog if `clientPortListenBacklog` is not set, that is, the number of connections that may
+/// wait to be accepted. The kernel caps it at `somaxconn`.
 pub const DEFAULT_LISTEN_BACKLOG: i32 = 1024;
 
-/// Pause of the accept loop when the machine has no descriptor or memory left, ms.
+/// How long the accept loop pauses when the system has run out of file descriptors or memory, in
+/// milliseconds.
 pub const ACCEPT_PAUSE_MS: u64 = 50;
 
-/// A timer that is this much late means that the process itself was paused, ms:
-/// silence of clients is then not their fault.
+/// If a timer fires more than this many milliseconds late, the server concludes that its own process was
+/// paused. It then restarts the clients' idle timeouts, because their silence was not their fault.
 pub const OWN_PAUSE_MS: u64 = 500;
 
-/// Shortest time between two log lines of the same refusal of the same peer, ms.
+/// Minimum interval between two log lines about the same refusal reason for the same address, in
+/// milliseconds. Refusals in between are only counted.
 pub const REFUSAL_LINE_MS: u128 = 1000;
 
-/// Refused connections that are logged in one second.
+/// Maximum number of refused connections that are logged per second. Further log lines are suppressed.
 pub const REFUSALS_LOGGED_PER_SECOND: u32 = 10;
 
 // The server's own log.
 
-/// Bytes of log lines that wait for their writer; lines beyond are dropped and counted:
-/// a slow disk or terminal must not stop the server.
+/// Maximum bytes of log lines queued for the log writer. Further lines are dropped and counted, so that a
+/// slow disk or terminal cannot block the server.
 pub const LOG_QUEUE: usize = 1 << 20;
 
 // Tree.
 
-/// Digests of past transactions that are kept for the admin `hash` command
-/// (`DataTree.DIGEST_LOG_LIMIT`); older ones are dropped.
+/// Number of past tree digests kept for the admin command `hash`. The oldest is dropped first. The value is
+/// ZooKeeper's `DataTree.DIGEST_LOG_LIMIT`.
 pub const DIGEST_LOG: usize = 1024;
-/// Most pipeline entries that are worked off while the tree is held for writing: a
-/// waiting reader waits for no more than these.
+/// Maximum number of pipeline entries that are applied before the tree's write lock is released. This bounds
+/// how long a reader has to wait.
 pub const APPLY_BATCH: usize = 256;
 
 // The shell.
 
-/// Longest wait for children while a line is being completed, ms.
+/// How long tab completion waits for a list of children, in milliseconds. After it, nothing is suggested.
 pub const SHELL_COMPLETION_MS: u64 = 1000;
 
-/// How long the first prompt waits for the session to stand, ms.
+/// How long the shell waits for its session to be established before it shows the first prompt anyway, in
+/// milliseconds.
 pub const SHELL_SETTLE_MS: u64 = 300;
 
-/// Lines kept in the shell's history file.
+/// Maximum number of lines in the shell's history file.
 pub const SHELL_HISTORY_LINES: usize = 1000;
 // Storage.
 
-/// Most bytes of log records that one write and one sync cover; a longer batch is synced in
-/// parts, a single longer record alone. Also how far behind a torn record valid ones may lie
-/// for the tear to be an interrupted group commit; farther behind it is damage.
+/// Maximum bytes of log records per write and sync. A larger batch is split, and a single larger record is
+/// written on its own.
+///
+/// Recovery relies on this limit. Valid records within this distance after a torn record may belong to the
+/// same interrupted write. Valid records further away mean that the log is damaged.
 pub const LOG_BATCH_BYTES: usize = 2 << 20;
 
-/// Longest append for which the room of the log is filled with zeros ahead, bytes: the fewer bytes a sync
-/// covers, the more the file system's own notes weigh. Longer ones would write twice as much for it.
+/// Maximum size of an append, in bytes, for which the space ahead in the log is first filled with zeros.
+///
+/// The first write to preallocated space also updates the file system's journal, and that cost dominates a
+/// small sync. Zeroing in advance avoids it. For larger appends, it is not worth writing every byte twice.
 pub const APPEND_SMALL: usize = 64 << 10;
 
-/// Room of the log that is filled with zeros at once, bytes.
+/// Number of bytes of log space that are filled with zeros at a time.
 pub const APPEND_CLEARED: usize = 1 << 20;
 
-/// Records behind which recovery still knows one that was written again, 16 bytes each. ZooKeeper's
-/// followers log again what they are sent again: at most what a leader keeps in memory and in flight.
+/// Number of recent log records that recovery remembers in order to recognize duplicates, at 16 bytes each. A
+/// duplicate of an older record counts as damage.
+///
+/// ZooKeeper's followers log a transaction twice if the leader sends it twice. That can only affect
+/// transactions that the leader still had in memory or in flight.
 pub const LOG_REPEATS: usize = 65_536;
 
-/// Bytes of one step in which recovery writes the end of a log again.
+/// Size of the chunks in which recovery rewrites the end of a log, in bytes.
 pub const REWRITE_STEP: usize = 1 << 20;
 
-/// A log record is longer than the header of its transaction; shorter ones are damage.
+/// Minimum size of a log record, in bytes, which is the size of a transaction header. A shorter record counts
+/// as damage.
 pub const LOG_ENTRY_MIN_BYTES: usize = 32;
 
-/// Buffer of a reader of logs and snapshots; grows only for a record that is longer and
-/// whose bytes are there.
+/// Size of the buffer for reading logs and snapshots, in bytes. It grows only for a larger record, and only
+/// if the file really contains that many bytes.
 pub const STORAGE_READ_BUFFER: usize = 1 << 20;
 
-/// Largest record of a snapshot (a znode, or the table of ACLs) that is read, bytes. A file
-/// that claims more is damaged.
+/// Maximum size of one snapshot record (a znode or the ACL table), in bytes. A snapshot that declares a
+/// larger record counts as damaged.
 pub const SNAPSHOT_RECORD_BYTES: usize = 1 << 30;
 
-/// Entries of one ACL in a snapshot. A request of the default size holds 60,000; this many need a `jute.maxbuffer` of
-/// 16 MiB. In memory an entry takes several times its size in the file, and a long list compresses to almost nothing.
+/// Maximum number of entries in one ACL of a snapshot. A snapshot with more counts as damaged.
+///
+/// A request of the default maximum size holds 60,000 entries, and reaching this limit would take a
+/// `jute.maxbuffer` of 16 MiB. The file's size is no sufficient bound, because an entry takes several times
+/// more space in memory and a long list compresses to almost nothing.
 pub const SNAPSHOT_ACL_ENTRIES: usize = 1 << 20;
 
-/// A compressed snapshot that unpacks to more than this many times its size, plus [`SNAPSHOT_UNVERIFIED_BYTES`], is
-/// verified in constant memory before more of it is loaded. That unpacks it twice, so usual ratios stay below this one.
+/// The compression ratio up to which a snapshot is loaded without being verified first.
+///
+/// Once a snapshot has expanded to this multiple of its file size plus [`SNAPSHOT_UNVERIFIED_BYTES`], the
+/// whole file is verified in constant memory before loading continues. That means decompressing it twice, so
+/// the value is above typical ratios.
 pub const SNAPSHOT_UNVERIFIED_RATIO: u64 = 32;
 
-/// See [`SNAPSHOT_UNVERIFIED_RATIO`].
+/// Number of decompressed bytes that any snapshot may load without verification, in addition to those allowed
+/// by [`SNAPSHOT_UNVERIFIED_RATIO`].
 pub const SNAPSHOT_UNVERIFIED_BYTES: u64 = 4 << 20;
 
-/// Bytes of a snapshot that are collected before they are written.
+/// Size of the write buffer for snapshots, in bytes.
 pub const SNAPSHOT_WRITE_BUFFER: usize = 256 << 10;
 
-/// Bytes of a snapshot after which it is synced while it is being written, so that the sync
-/// of the log never finds a long queue of them before itself. Measured with sets at 500/s beside
-/// snapshots of a million znodes, p99: 8 MiB 3.9 ms, 1 MiB 1.4 ms, 256 KiB 0.7 ms, no snapshot 0.7 ms.
+/// Number of bytes after which a snapshot is synced while it is being written. Frequent syncs keep a sync of
+/// the transaction log from waiting behind a large backlog of snapshot data.
+///
+/// With 500 `setData` requests per second during snapshots of a million znodes, the measured p99 latency was
+/// 3.9 ms for a value of 8 MiB, 1.4 ms for 1 MiB and 0.7 ms for 256 KiB. Without a snapshot it was also 0.7
+/// ms.
 pub const SNAPSHOT_SYNC_BYTES: u64 = 256 << 10;
 
-/// How many snapshots, newest first, are tried at start (as in ZooKeeper).
+/// Maximum number of snapshots that recovery tries, newest first, to find a valid one. ZooKeeper uses the
+/// same number.
 pub const SNAPSHOT_CANDIDATES: usize = 100;
 
-/// Uncompressed bytes of a block of a snappy snapshot that we write (snappy-java's default).
+/// Uncompressed size of the blocks in which Snappy snapshots are written, in bytes. This is the default of
+/// snappy-java.
 pub const SNAPPY_BLOCK_BYTES: usize = 32 << 10;
 
-/// Largest uncompressed block of a snappy snapshot that we read.
+/// Maximum uncompressed size of a block when a Snappy snapshot is read, in bytes. A snapshot with a larger
+/// block counts as damaged.
 pub const SNAPPY_MAX_BLOCK_BYTES: usize = 64 << 20;
 
-/// Size of a file of durable marks, bytes: one page, rewritten in place.
+/// Size of a file of durable marks, in bytes. The marks record how far each log segment is known to be
+/// synced. The file is one page, which is rewritten in place.
 pub const MARK_FILE_BYTES: usize = 4096;
 
-/// Log segments that the marks remember besides the live one.
+/// Maximum number of log segments for which durable marks are kept. The marks of the oldest segments are
+/// dropped first.
 pub const MARK_SEGMENTS: usize = 24;
 
-/// Bytes of log after which the marks are written again (not synced: that happens at every
-/// roll, when the log has been idle, and at a clean end).
+/// Bytes of log after which the durable marks are rewritten without a sync. They are synced when the log
+/// rolls over, when it has been idle, at a clean shutdown, and after [`MARK_SYNC_BYTES`].
 pub const MARK_LAZY_BYTES: u64 = 256 << 10;
 
-/// Bytes of log after which the marks are written and synced.
+/// Bytes of log after which the durable marks are rewritten and synced.
 pub const MARK_SYNC_BYTES: u64 = 16 << 20;
 
-/// Largest `currentEpoch`, `acceptedEpoch` or `myid` file, bytes.
+/// Maximum size of a small metadata file such as `currentEpoch`, `acceptedEpoch` or `myid`, in bytes. A
+/// larger file is not read.
 pub const SMALL_FILE_BYTES: usize = 1024;
 
-/// Length from which a removed file is closed on a thread of its own, bytes.
+/// Size in bytes from which a deleted file is closed on a background thread. The last close frees the file's
+/// blocks, which can be slow for a large file.
 pub const FREED_ELSEWHERE_BYTES: u64 = 64 << 20;
 
-/// Free bytes below which the disk counts as full: growth is refused, deletes and closes
-/// go on. Room for about 200,000 of them.
+/// Free space, in bytes, below which the disk counts as full. The server then refuses writes that add data,
+/// but still accepts deletes and session closes. This leaves room for about 200,000 of those.
 pub const DISK_FULL_BELOW: u64 = 32 << 20;
 
-/// Free bytes from which a full disk counts as good again.
+/// Free space, in bytes, at which a full disk counts as usable again. It is higher than [`DISK_FULL_BELOW`],
+/// so that the state does not flap.
 pub const DISK_GOOD_FROM: u64 = 64 << 20;
 
-/// Size of the file that is given up when the log cannot grow any more, so that deletes
-/// and closes still can be logged, bytes.
+/// Size of the reserve file, in bytes. The file is deleted when the log can no longer grow, so that deletes
+/// and session closes can still be logged.
 pub const DISK_RESERVE: u64 = 8 << 20;
 
-/// Bytes of log after which free room is looked at again.
+/// Bytes of log after which the free disk space is checked again.
 pub const DISK_CHECK_BYTES: u64 = 1 << 20;
 
-/// Step by which the log grows when there is no room for a whole preallocation, bytes.
+/// Number of bytes by which the log file grows when there is no room for a full preallocation.
 pub const DISK_SMALL_STEP: u64 = 1 << 20;
 
 // TLS.
 
-/// Largest key or trust store, bytes: a bundle of all public authorities has 300 KiB.
+/// Maximum size of a key store or trust store, in bytes. A larger file is rejected. A bundle of all public
+/// certificate authorities has 300 KiB.
 pub const TLS_STORE_BYTES: usize = 4 << 20;
 
-/// Most keys and certificates of a store; past it the file is refused.
+/// Maximum number of keys and certificates in a store. A file with more is rejected.
 pub const TLS_STORE_ENTRIES: usize = 4096;
 
-/// Most rounds by which a key is stretched in a PKCS#12 file or an encrypted PEM: below a second of
-/// work; keytool takes 10,000.
+/// Maximum iteration count for key derivation in a PKCS#12 file or an encrypted PEM file. A file with a
+/// higher count is rejected. This many iterations take less than a second; `keytool` uses 10,000.
 pub const TLS_KEY_ITERATIONS: u64 = 2_000_000;
 
-/// Depth to which a PKCS#12 file is looked at; real ones nest 12 deep.
+/// Maximum nesting depth to which a PKCS#12 file is searched for iteration counts. Real files nest 12 levels
+/// deep.
 pub const TLS_DER_DEPTH: usize = 24;
 
-/// Largest file with a password, bytes.
+/// Maximum size of a password file, in bytes. A larger file is rejected.
 pub const TLS_PASSWORD_BYTES: usize = 4096;
 
-/// Largest file with revocation lists, bytes: about 400,000 revoked certificates.
+/// Maximum size of a file of certificate revocation lists, in bytes, which is enough for about 400,000
+/// revoked certificates. A larger file is rejected.
 pub const TLS_CRL_BYTES: usize = 16 << 20;
 
-/// Most revocation lists of one side.
+/// Maximum number of certificate revocation lists in one TLS configuration. Configuring more is an error.
 pub const TLS_CRLS: usize = 64;
 
-/// Longest subject of a certificate that becomes an identity, bytes of DER. ACLs store the text.
+/// Maximum size of a certificate's DER-encoded subject, in bytes. A longer subject is not accepted as an
+/// identity, because its text would be stored in ACLs.
 pub const X509_NAME_BYTES: usize = 4096;
 
-/// Authorities whose names are sent to clients so that they find the right certificate; with more,
-/// none are sent, because every handshake would carry them.
+/// Maximum number of certificate authority names that the server sends to help clients choose a certificate.
+/// If the trust store has more, no names are sent, because they would enlarge every handshake.
 pub const TLS_ISSUER_HINTS: usize = 64;
 
-/// A TLS handshake takes no longer, ms, as in ZooKeeper; past it the connection is closed.
+/// Timeout of a TLS handshake, in milliseconds, as in ZooKeeper. After it, the connection is closed.
 pub const TLS_HANDSHAKE_MS: u64 = 10_000;
 
-/// TLS handshakes under way at once when the configuration names no bound; further connections are
-/// closed. Each holds some 20 KiB, and `maxClientCnxns` bounds those of one address.
+/// Default maximum number of concurrent TLS handshakes. Further connections are closed. Each handshake takes
+/// about 20 KiB of memory, and `maxClientCnxns` limits the number from one address.
 pub const TLS_HANDSHAKES: usize = 4096;
 
-/// TLS sessions of clients that can be resumed; the oldest give way. Each holds about 2 KiB, mostly
-/// the client's certificates.
+/// Maximum number of client TLS sessions cached for resumption. The oldest is evicted first. Each takes about
+/// 2 KiB, mostly for the client's certificates.
 pub const TLS_SESSIONS: usize = 8192;
 
-/// How often key stores, trust stores and revocation lists are looked at for a change, ms.
+/// Interval at which key stores, trust stores and revocation lists are checked for changes, in milliseconds.
 pub const TLS_RELOAD_MS: u64 = 1000;
 
-// Logins.
+// SASL authentication of clients.
 
-/// Longest SASL token that is looked at, bytes: tickets with the authorization data of Active
-/// Directory reach 48 KiB, and a client that delegates sends two. A longer one is refused (SASL_TOO_LONG).
+/// Maximum size of a SASL token, in bytes. A larger token is refused with `SASL_TOO_LONG`. Tickets with
+/// Active Directory authorization data reach 48 KiB, and a client that delegates its credentials sends two
+/// tickets.
 pub const SASL_TOKEN: usize = 128 << 10;
 
-/// Largest keytab that is read, bytes; a key takes about 100.
+/// Maximum size of a keytab, in bytes. A larger file is rejected. One key takes about 100 bytes.
 pub const KEYTAB_BYTES: usize = 1 << 20;
 
-/// Threads on which logins are computed, at most: one does more than 10,000 a second.
+/// Maximum number of threads that process authentications. Machines with fewer CPUs use one thread per CPU.
+/// One thread handles more than 10,000 authentications per second.
 pub const GSS_THREADS: usize = 4;
 
-/// Steps of logins that wait for a thread; further ones are turned away (SASL_BUSY), so
-/// that a storm of logins costs at most the memory of so many tokens.
+/// Maximum number of SASL tokens waiting for an authentication thread. Further ones are refused with
+/// `SASL_BUSY`. This bounds the memory that a burst of authentications can take.
 pub const GSS_QUEUE: usize = 1024;
 
-/// Steps of logins that wait in the slow lane, the one of addresses whose logins are refused again and again: about
-/// a second of work for its one thread, so that a good login among them is computed while its client still waits.
+/// Maximum number of SASL tokens in the slow queue, which serves addresses with many failed authentications.
+/// Further ones are refused. A full queue is about one second of work for its single thread, so a valid token
+/// is still processed before its client gives up.
 pub const GSS_SLOW_QUEUE: usize = 256;
 
-/// Niceness of the threads of logins: a login takes a good part of a millisecond of processor, the request of
-/// somebody who is logged in a few microseconds, so these go first where both wait.
+/// The nice value of the authentication threads. An authentication takes a large fraction of a millisecond of
+/// CPU time, while a normal request takes a few microseconds, so normal requests get priority.
 pub const LOGIN_NICENESS: i32 = 5;
 
-/// Niceness of the thread of the slow lane: it takes what nobody else wants.
+/// The nice value of the thread that serves the slow queue. It is high enough that the thread mostly uses CPU
+/// time that would otherwise be idle.
 pub const SLOW_LOGIN_NICENESS: i32 = 15;
 
-// SASL and Kerberos, outward.
+// DIGEST-MD5, Kerberos tickets, and authentication between members.
 
-/// Longest token of DIGEST-MD5, bytes, as Java's; past it the exchange is refused.
+/// Maximum size of a DIGEST-MD5 token, in bytes, as in Java. With a larger token, the authentication fails.
 pub const DIGEST_TOKEN: usize = 4096;
 
-/// Most directives of a token of DIGEST-MD5; RFC 2831 knows 14.
+/// Maximum number of directives in a DIGEST-MD5 token. A token with more is rejected as malformed. RFC 2831
+/// defines 14.
 pub const DIGEST_DIRECTIVES: usize = 32;
 
-/// Longest name of a user of DIGEST-MD5, bytes; past it the JAAS section is refused.
+/// Maximum length of a DIGEST-MD5 user name, in bytes. A JAAS section with a longer name is rejected.
 pub const DIGEST_NAME: usize = 255;
 
-/// Shortest and longest pause before a ticket is looked at again, seconds: a KDC that is away
-/// is not asked all the time, and a clock that was set does not let a ticket end unseen.
+/// Minimum interval between two checks of whether a Kerberos ticket needs renewal, in seconds. It prevents
+/// constant retries while the KDC is unavailable.
 pub const TICKET_LOOK_MIN_S: u64 = 30;
-/// See [`TICKET_LOOK_MIN_S`].
+/// Maximum interval between two checks of whether a Kerberos ticket needs renewal, in seconds. It ensures
+/// that a change of the system clock does not let a ticket expire unnoticed.
 pub const TICKET_LOOK_MAX_S: u64 = 600;
-/// Shortest pause between two replacements of refused tickets, seconds. A member that is refused for another reason
-/// must not flood the KDC.
+/// Minimum interval between two attempts to replace a ticket that a peer has refused, in seconds. If the
+/// refusal has some other cause, a new ticket does not help, and the member must not flood the KDC.
 pub const TICKET_REPLACE_PAUSE_S: u64 = 2;
 
-/// Longest token between servers that log in to each other, bytes: as [`SASL_TOKEN`]. Past it the connection is closed.
+/// Maximum size of a SASL token between two members, in bytes. It is the same as [`SASL_TOKEN`]. A larger
+/// token closes the connection.
 pub const QUORUM_AUTH_TOKEN: usize = SASL_TOKEN;
 
-/// Tokens of a learner in one login at a server, as Java's `MAX_RETRIES`; past it the
-/// login is refused.
+/// Maximum number of rounds in an authentication between two members. If more are needed, the authentication
+/// fails. The value is ZooKeeper's `MAX_RETRIES`.
 pub const QUORUM_AUTH_ROUNDS: usize = 5;
 
-/// Longest time for a login between servers, ms, whatever the socket's own time-out.
+/// Timeout of an authentication between two members, in milliseconds, regardless of the socket's own timeout.
+/// After it, the authentication fails.
 pub const QUORUM_AUTH_MS: u64 = 10_000;
 // The audit log.
 
-/// Bytes of audit records that wait for their writer; past it requests wait, or records are
-/// counted as lost (`audit.whenFull`). About 20,000 records.
+/// Maximum bytes of audit records queued for the audit writer, which is about 20,000 records. When the queue
+/// is full, `audit.whenFull` determines whether requests wait or records are dropped and counted.
 pub const AUDIT_QUEUE: usize = 4 << 20;
 
-/// Records that one write of an audit file covers, bytes: bounds the memory of a batch.
+/// Number of bytes of records after which a batch is written to the audit file. This bounds the memory that a
+/// batch takes.
 pub const AUDIT_BATCH: usize = 1 << 20;
 
-/// Longest line of an audit file that is read, bytes. Earlier releases wrote whole ACLs: three, each as large as a request may
-/// make them, with every character escaped are shorter.
+/// Maximum length of a line that is read from an audit file, in bytes.
+///
+/// The value is this large because earlier releases wrote ACLs in full. It fits a record with three ACLs of
+/// the maximum request size in which every character is escaped.
 pub const AUDIT_LINE: usize = 128 << 20;
 
-/// Problems of one audit file that are named; a file with more is not worth more lines.
+/// Maximum number of problems reported for one audit file. Listing more would not help the operator.
 pub const AUDIT_PROBLEMS: usize = 100;
 
-/// Bytes at the end of the audit files that the console searches for records of one znode: tens of thousands of records.
+/// Number of bytes at the end of the audit files that the console searches for the records of one znode. This
+/// covers tens of thousands of records. Older records are not shown.
 pub const AUDIT_SEARCHED: u64 = 8 << 20;
 
-/// Bytes of a path in an audit record. Applications stay far below it; a longer path is identified by its hash.
+/// Maximum length of a path in an audit record, in bytes. A longer path is truncated and followed by its
+/// SHA-256 hash. Real paths are far shorter.
 pub const AUDIT_PATH: usize = 4 << 10;
 
-/// Bytes of one ACL in an audit record: a few hundred entries.
+/// Maximum size of one ACL in an audit record, in bytes, which is enough for a few hundred entries. Further
+/// entries are replaced by their count.
 pub const AUDIT_ACL: usize = 16 << 10;
 
-/// Bytes of any other text in an audit record: room for the subject of a certificate.
+/// Maximum length of any other text in an audit record, in bytes, which is enough for the subject of a
+/// certificate. Longer text is truncated.
 pub const AUDIT_TEXT: usize = 1 << 10;
 
-/// Bytes of a digest user's name in an audit record. Any client can choose one, and each part of a multi repeats it.
+/// Maximum length of a digest user name in an audit record, in bytes. Longer names are truncated. The limit
+/// is low because any client can choose such a name, and it is repeated for each operation of a multi.
 pub const AUDIT_DIGEST_NAME: usize = 128;
 
-/// Digest identities that an audit record names. With `audit.required` a connection may not have more, because a write's
-/// record could then lack the one that allowed it.
+/// Maximum number of digest identities listed in an audit record. If a connection has more, the newest are
+/// listed. With `audit.required`, a connection may not have more, because the record of a write could
+/// otherwise omit the identity that permitted it.
 pub const AUDIT_DIGEST_IDENTITIES: usize = 16;
 
-/// Bytes that the names of those identities share.
+/// Total number of bytes available for the names of digest identities in an audit record. It is divided
+/// equally among them.
 pub const AUDIT_DIGEST_NAMES: usize = 256;
 
-/// The same for identities that the server has verified.
+/// Total number of bytes available in an audit record for identities that the server has verified, such as
+/// SASL and TLS identities. Beyond it, the oldest are omitted.
 pub const AUDIT_PROVEN_NAMES: usize = 2 << 10;
 
-/// Parts of a multi in one record of a write request, and refused parts of a multi-read that get their own records.
+/// Maximum number of operations of a multi in one audit record of a write request. A larger multi is split
+/// over several records. This is also the maximum number of denied operations of a multi-read that get their
+/// own records.
 pub const AUDITED_PARTS_PER_RECORD: usize = 100;
 
-/// A user with at most one in this many bytes of an audit file is not regarded as the cause of a flood.
+/// Threshold for identifying the source of a flood of audit records. A user whose records take up at most 1/N
+/// of an audit file, where N is this value, is not considered the source.
 pub const AUDIT_LIGHT_USER: u64 = 16;
 
-/// How long an administrative action waits for its audit record to reach the disk before it is refused, ms.
+/// How long an administrative action waits for its audit record to become durable, in milliseconds. After it,
+/// the action is refused.
 pub const AUDIT_WAIT_MS: u64 = 20_000;
 
 // The rescue socket.
 
-/// Longest time of super rights by the rescue socket, minutes: a repair takes less, and what is
-/// forgotten ends within the hour.
+/// Maximum time for which the rescue socket grants superuser rights to a session, in minutes. A request for
+/// longer is refused. This is enough for a repair, and ensures that forgotten rights expire within an hour.
 pub const RESCUE_MINUTES: u64 = 60;
 
-/// Longest line on the rescue socket, bytes.
+/// Maximum number of bytes that the server reads for one command on the rescue socket.
 pub const RESCUE_LINE: u64 = 512;
 
-/// Longest answer of the rescue socket to a command, bytes: a promotion's report has a line for each member.
+/// Maximum number of bytes that a tool reads for one response from the rescue socket. The value has room for
+/// the report of a promotion, which has a line for each member.
 pub const RESCUE_ANSWER: u64 = 256 << 10;
 
-/// Most connections that the rescue socket tells about; the others are counted.
+/// Maximum number of connections that the rescue socket lists. Further connections are only counted.
 pub const SESSIONS_TOLD: usize = 20_000;
 
-/// Room for what is told of one connection, bytes: a principal of the longest form, an address and a few numbers.
+/// Number of bytes allowed per connection when a tool reads the rescue socket's list of connections. This
+/// fits a principal of the maximum length, an address and a few numbers.
 pub const SESSION_ROW_BYTES: usize = 2 << 10;
 
-/// How long the rescue socket waits for its one line, ms.
+/// How long the rescue socket waits for a client to send its command, in milliseconds. After it, the
+/// connection is closed.
 pub const RESCUE_PATIENCE_MS: u64 = 5000;
 
-/// How often a session with such rights is looked at, ms: they end with its connection.
+/// Interval at which the server checks whether a session with temporary superuser rights is still connected,
+/// in milliseconds. The rights end when its connection closes.
 pub const RESCUE_LOOK_MS: u64 = 500;
 
-/// How often an audit file that cannot be written is tried again, ms.
+/// Interval between two attempts to write to an audit file after a failure, in milliseconds.
 pub const AUDIT_RETRY_MS: u64 = 500;

@@ -1,6 +1,8 @@
-//! The `oxkeeper` binary: everything is in the library.
+//! The entry point of the `oxkeeper` binary. All functionality is in the library.
 
 fn main() -> ! {
     let code = oxkeeper::cli::main();
+    // Exit without running exit handlers. The Kerberos library's handler destroys its locks, which aborts the
+    // process if another thread is still using the library.
     oxkeeper::kerberos::leave(u8::try_from(code).unwrap_or(1))
 }

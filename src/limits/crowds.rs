@@ -1,75 +1,93 @@
-//! Sessions, ephemerals, multis and expiry: how much of it is done in one step.
+//! Limits on how much work one step of the core may do for large multis, ACL checks, and the expiry of
+//! sessions and nodes.
 //!
-//! # Invariants
-//!
-//! * What is left over is due at once: messages, pings and acknowledgements pass between two steps.
+//! Work that does not fit into a step continues in the next one, which is due immediately. Messages, pings
+//! and acknowledgements are handled between steps, so a large job does not stall the ensemble.
 
-/// Units of work in one step of the replicated state machine: a unit is a znode changed, some notifications, or half a
-/// KiB of data written or answered, some microseconds each. A step takes a few milliseconds; the one transaction that reaches the
-/// bound is finished.
+/// The work budget of one step of the replicated state machine, in work units.
+///
+/// One unit takes a few microseconds. It corresponds to changing one znode, queuing a few notifications, or
+/// writing or returning 512 bytes of data. A full step therefore takes a few milliseconds. The transaction
+/// that exhausts the budget is still finished, and the remaining ones wait for the next step.
 pub const STEP_WORK: u64 = 1000;
 
-/// Parts of a multi, or ephemerals of a closing session, that one step admits, takes back or applies.
+/// Maximum number of operations of a multi, or ephemerals of a closing session, that one step admits, rolls
+/// back or applies. The rest follows in later steps.
 pub const PARTS_AT_ONCE: usize = 1000;
 
-/// Parts of a multi-read, names or half KiB of its answer that cost as much as a part of a multi.
+/// Number of read items that cost as much as one operation of a multi. An item is an operation of a
+/// multi-read, a name in a listing, or 512 bytes of a reply.
 pub const READS_A_PART: usize = 4;
 
-/// Parts of a failed multi that its one line in the audit names.
+/// Maximum number of operations listed in the audit record of a failed multi. For a larger multi, the record
+/// lists a range that includes the failed operation.
 pub const AUDITED_PARTS: usize = 1000;
 
-/// Changes of applied transactions that one step looks up in the watches, or removes from the outstanding ones.
+/// Maximum number of changes from applied transactions that one step matches against the watches, or removes
+/// from the table of outstanding changes. The rest follows in later steps.
 pub const CHANGES_AT_ONCE: usize = 4096;
 
-/// Records of applied transactions that may wait for removal, as a multiple of [`PARTS_AT_ONCE`]. Beyond that, client
-/// requests wait until the records are removed. They cannot be removed while a long request is being admitted, so an
-/// unbroken series of long requests would otherwise accumulate them without limit.
+/// Maximum number of applied changes that may await removal from the table of outstanding changes, as a
+/// multiple of [`PARTS_AT_ONCE`]. Beyond it, client requests wait until the removal has caught up.
+///
+/// Changes cannot be removed while a long request is being admitted, so an unbroken series of long requests
+/// would otherwise accumulate them without limit.
 pub const APPLIED_CHANGES_FACTOR: usize = 8;
 
-/// ACL entries and identities that a permission check goes through for one unit of work.
+/// Number of ACL entries and identities that a permission check examines per work unit.
 pub const ACL_ENTRIES_A_UNIT: usize = 16;
 
-/// Bytes of an id that cost as much to compare as one more ACL entry.
+/// Number of bytes in the ID of an ACL entry that are charged as one additional entry, because long IDs take
+/// longer to compare.
 pub const ACL_ID_BYTES_AN_ENTRY: usize = 256;
 
-/// If both an ACL and a client's identities are more than this, the identities are sorted and searched, so that a
-/// check does not compare every entry with every identity.
+/// The size up to which a permission check compares every ACL entry with every identity. If the ACL and the
+/// client's list of identities are both longer than this, the identities are sorted and searched instead, to
+/// avoid quadratic cost.
 pub const ACL_COMPARED_PAIRWISE: usize = 8;
 
-/// Entries from which an ACL is long enough for a connection to cache its verdict.
+/// Minimum number of entries an ACL must have for a connection to cache the result of checking it. Shorter
+/// ACLs are checked every time.
 pub const ACL_CACHED_FROM_ENTRIES: usize = 64;
 
-/// Verdicts on long ACLs that a connection caches.
+/// Maximum number of results of ACL checks that a connection caches. When the cache is full, the oldest
+/// result is evicted.
 pub const ACL_CACHED_VERDICTS: usize = 8;
 
-/// Units of ACL work after which a connection yields its thread to the others: about 4,000 entries.
+/// Work units that a connection may spend on ACL checks before it yields its thread to other connections.
+/// This corresponds to about 4,000 ACL entries.
 pub const ACL_WORK_BEFORE_YIELD: u32 = 256;
 
-/// Bytes of data, written or answered, that cost as much as a change of a znode.
+/// Number of bytes of data, written or returned, that count as one work unit.
 pub const BYTES_A_UNIT: usize = 512;
 
-/// Closes of sessions that the server itself has proposed and not yet applied; further ones wait, so that a client's
-/// write never stands behind all sessions of a rack that lost its power.
+/// Maximum number of session closes that the server has proposed on its own and not yet applied. Further
+/// closes wait. This keeps client writes from queuing behind a mass expiry, such as when a whole rack loses
+/// power.
 pub const CLOSES_UNDER_WAY: usize = 256;
 
-/// Sessions whose time is looked at in one step.
+/// Maximum number of sessions that one step checks for expiry. The rest is checked in later steps.
 pub const SESSIONS_AT_ONCE: usize = 1024;
 
-/// Containers and TTL nodes that one step of the scan looks at.
+/// Maximum number of container and TTL nodes that one step of the expiry scan examines.
 pub const EXPIRY_SCAN_NODES: usize = 2048;
 
-/// Containers and TTL nodes that wait to be deleted; the scan goes on when they are gone.
+/// Number of expired container and TTL nodes that may be queued for deletion. The expiry scan pauses while
+/// the queue is this long.
 pub const EXPIRED_NODES_LISTED: usize = 16_384;
 
-/// Containers and TTL nodes that one step deletes, however late it is.
+/// Maximum number of container and TTL nodes that one step deletes, no matter how many are overdue.
 pub const REAPED_AT_ONCE: usize = 64;
 
-/// Such deletes that are proposed and not yet applied; further ones wait, so that a client's write never stands behind
-/// all nodes that expire together.
+/// Maximum number of container and TTL deletes that have been proposed and not yet applied. Further deletes
+/// wait, so that client writes do not queue behind many nodes that expire together.
 pub const REAPED_UNDER_WAY: usize = 256;
 
-/// Bytes from which a multi counts [`LONG_MULTI_WEIGHT`] times towards [`super::OUTSTANDING_BYTES`].
+/// Size in bytes from which a multi counts [`LONG_MULTI_WEIGHT`] times its size towards
+/// [`super::OUTSTANDING_BYTES`].
 pub const LONG_MULTI: usize = 2048;
 
-/// Each part costs as much as a request, and others wait behind all of them: this leaves some 5,000 under way.
+/// The factor by which the size of a long multi is weighted. Each operation in a multi costs as much as a
+/// separate request, and later requests wait for all of them. This factor keeps about 5,000 operations in
+/// flight.
 pub const LONG_MULTI_WEIGHT: usize = 16;

@@ -1,21 +1,21 @@
-//! Bounds of leader election.
-//!
-//! # Invariants
-//!
-//! * Times are milliseconds.
+//! Timeouts and limits of leader election.
 
-/// How long a server that sees a quorum behind its vote waits for a better one, as Java's
-/// `finalizeWait`; past it the election is over.
+/// How long a server waits for a better vote once a quorum agrees with its own, in milliseconds. If none
+/// arrives, the election is over. The value is ZooKeeper's `finalizeWait`.
 pub const FINALIZE_WAIT_MS: u64 = 200;
 
-/// How long the loss of a connection to a voter counts as news, ms: within it nobody waits for a
-/// better vote from that voter. Long enough for the fall of a leader to reach all its followers,
-/// short enough that a voter which came back meanwhile is waited for.
+/// How long a voter counts as recently lost after the connection to it broke, in milliseconds. During this
+/// time, an election does not wait for a better vote from that voter.
+///
+/// The value is long enough for all followers to notice that their leader has failed, and short enough that a
+/// voter that has since come back is waited for again.
 pub const LOSS_IS_NEWS_MS: u64 = 2000;
 
-/// Longest pause between the notifications of a member without a vote, ms: so long it may take to find a new leader.
+/// Maximum interval between the election notifications of a non-voting member, in milliseconds. This bounds
+/// how long such a member can take to find a new leader.
 pub const NON_VOTER_INTERVAL_MS: u64 = 10_000;
 
-/// Senders without a vote whose last notification is remembered, so that two servers that do not
-/// know each other do not answer each other for ever; past it all are forgotten.
+/// Maximum number of non-voting senders whose last notification is remembered. Remembering it keeps two
+/// servers that are not in each other's configuration from answering each other forever. When the table is
+/// full, it is cleared.
 pub const ELECTION_STRANGERS: usize = 256;

@@ -1,38 +1,47 @@
-//! Logs and snapshots: how they are looked up and sent.
+//! Limits for transaction logs and snapshots: indexing, loading, and the copies kept of discarded history.
 
-/// Bytes of a log segment between two places that the index knows: a look-up reads so much, some milliseconds, and a
-/// segment of 4 GB costs 128 KiB of memory.
+/// Distance between two entries of the in-memory index of a log segment, in bytes. A lookup reads about this
+/// much at most, which takes a few milliseconds. The index of a 4 GB segment takes 128 KiB of memory.
 pub const LOG_INDEX_BYTES: u64 = 1 << 20;
 
-/// Bytes of a piece of what changed znodes were when a snapshot began. The C library's allocator maps what is larger than
-/// 32 MiB by itself, whatever it learned, and gives it back when it is freed.
+/// Minimum size, in bytes, of the buffers that hold the old data of znodes that change during a snapshot.
+///
+/// glibc adjusts its `mmap` threshold dynamically, but never above 32 MiB. A larger buffer is therefore
+/// always mapped separately, and returned to the operating system when it is freed.
 pub const IMAGE_PIECE_BYTES: usize = 33 << 20;
 
-/// Children of one parent that a snapshot copies at once, under the tree's lock.
+/// Maximum number of child IDs that a snapshot copies from one parent at a time while it holds the tree's
+/// lock.
 pub const SNAPSHOT_CHILDREN_AT_ONCE: usize = 4096;
 
-/// Znodes of a snapshot that are indexed together while it is read: little is left to be done behind the last one.
+/// Number of znodes that are indexed in one batch while a snapshot is loaded. It is small enough that little
+/// work remains after the last znode has been read.
 pub const INDEXED_AT_ONCE: u32 = 1 << 16;
 
-/// Znodes, or transactions, after which a start says how far it is: some tens of milliseconds of work.
+/// Number of znodes or transactions between two progress updates during startup. This is a few tens of
+/// milliseconds of work.
 pub const PROGRESS_EVERY: u64 = 1 << 16;
 
-/// How often a start that takes long logs how far it is, ms.
+/// Interval at which a slow startup logs its progress, in milliseconds.
 pub const PROGRESS_LOGGED_MS: u64 = 5000;
 
-/// Znodes or sessions that are freed where they were replaced, within a millisecond; more go to a thread of their own.
+/// Maximum number of entries in a discarded table, such as znodes or sessions, that the calling thread frees
+/// itself. This takes less than a millisecond. Larger tables are freed on a background thread.
 pub const FREED_AT_ONCE: usize = 1 << 14;
 
-/// How often a member passes its highest committed zxid to the disk, in ms. After a restart, transactions committed
-/// later than the last record are not protected from a leader that lacks them.
+/// Interval at which a member records its highest committed zxid on disk, in milliseconds. After a restart,
+/// transactions committed since the last record are not protected against truncation by a leader that lacks
+/// them.
 pub const COMMIT_RECORD_MS: u64 = 500;
 
-/// Files of each kind that are kept in `oxkeeper/cut`. The one with the lowest zxid makes room for a new one.
+/// Maximum number of files of each kind in `oxkeeper/cut`, where truncated history is saved. To make room for
+/// a new file, the one with the lowest zxid is removed.
 pub const CUT_FILES: usize = 8;
 
-/// Copies named `before-resync-<zxid>` that are kept. Each is as large as a snapshot with its logs. The oldest one is
-/// removed once a further one is complete.
+/// Maximum number of `before-resync-<zxid>` directories that are kept. Each is as large as a snapshot with
+/// its logs. The oldest is removed once a new copy is complete.
 pub const RESYNC_COPIES: usize = 3;
 
-/// Largest file in `oxkeeper/cut`, in bytes. A longer tail is saved up to this size.
+/// Maximum size of a file in `oxkeeper/cut`, in bytes. If the truncated part of the log is longer, only its
+/// beginning is saved.
 pub const CUT_FILE_BYTES: usize = 16 << 20;

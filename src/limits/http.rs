@@ -1,150 +1,184 @@
-//! Bounds of the HTTP face (admin server, metrics).
+//! Limits of the HTTP endpoints: the admin server, its web console, and the metrics port.
 //!
 //! # Invariants
 //!
-//! * Whoever has not shown who he is costs a bounded piece of memory for a bounded time.
+//! * An unauthenticated client can use only a bounded amount of memory, for a bounded time.
 
-/// Longest head of a request (request line and headers), bytes; past it 431 (414 for the line
-/// alone). A Kerberos token with the authorization data of a user in some hundred groups fits; one
-/// that does not is asked for again without it (NO_AUTH_DATA_REQUIRED).
+/// Maximum size of a request's head (request line and headers), in bytes. A larger head gets status 431, or
+/// 414 if the request line alone is too long.
+///
+/// This fits a Kerberos token with the authorization data of a user who is in a few hundred groups. Users
+/// with larger tokens need a ticket without that data (`NO_AUTH_DATA_REQUIRED`).
 pub const HTTP_HEAD_BYTES: usize = 24 << 10;
 
-/// Most headers of a request; past it 431. Browsers behind proxies send thirty.
+/// Maximum number of headers in a request. More get status 431. A browser behind proxies sends about 30.
 pub const HTTP_HEADERS: usize = 64;
 
-/// Most parameters of a query; past it 400. No command has more than two.
+/// Maximum number of query parameters. More get status 400. Commands need only a few.
 pub const HTTP_PARAMETERS: usize = 32;
 
-/// Longest body of a request that is taken whole, bytes; past it 413. Commands with a body take a
-/// few bytes of JSON.
+/// Maximum size of a request body that is buffered rather than streamed, in bytes. A larger body gets
+/// status 413. The commands that take such a body need only a few bytes of JSON.
 pub const HTTP_BODY_BYTES: usize = 64 << 10;
 
-/// Connections of an HTTP port; past it a connection is closed at once. Scrapers, probes and
-/// operators of one server are tens.
+/// Maximum number of connections per HTTP port. Further connections are closed immediately. Scrapers, probes
+/// and operators together need a few dozen.
 pub const HTTP_CONNECTIONS: usize = 128;
 
-/// Connections of an HTTP port from one address; past it a connection is closed at once, so that
-/// one address cannot take the port from the others.
+/// Maximum number of connections to an HTTP port from one address, so that a single address cannot crowd out
+/// the others. Further connections are closed immediately.
 pub const HTTP_CONNECTIONS_PER_ADDRESS: usize = 48;
 
-/// Time for the first head of a connection, ms; past it 408.
+/// Time allowed for the head of a connection's first request to arrive, in milliseconds. After it, the client
+/// gets status 408.
 pub const HTTP_HEAD_MS: u64 = 10_000;
 
-/// Time for the body of a request that is taken whole, ms; past it 408.
+/// Time allowed for a buffered request body to arrive, in milliseconds. After it, the client gets status 408.
 pub const HTTP_BODY_MS: u64 = 10_000;
 
-/// Answers that are made at once by a port: each takes one of [`super::BLOCKING_THREADS`].
+/// Maximum number of responses that one port generates concurrently. Each occupies one of the
+/// [`super::BLOCKING_THREADS`]. Further requests wait for up to [`HTTP_QUEUE_TIMEOUT_MS`].
 pub const HTTP_ANSWERS: usize = 4;
 
-/// How long a request waits for its turn to be answered, ms; past it 503.
+/// How long a request waits for one of the [`HTTP_ANSWERS`] slots, in milliseconds. After it, the client gets
+/// status 503.
 pub const HTTP_TURN_MS: u64 = 5_000;
 
-/// Time for an answer, from the end of its request to its last byte, ms; past it the connection is closed.
+/// Time allowed for generating and sending a response, in milliseconds. After it, the connection is closed.
 pub const HTTP_ANSWER_MS: u64 = 60_000;
 
-/// Answers from this size on are few at a time ([`HTTP_LARGE_ANSWERS`]), bytes.
+/// Size in bytes from which a response counts towards [`HTTP_LARGE_ANSWERS`].
 pub const HTTP_LARGE: usize = 256 << 10;
 
-/// Large answers that wait for their readers at once; past it 503.
+/// Maximum number of large responses that may be held in memory while their clients read them. A request for
+/// a further one gets status 503.
 pub const HTTP_LARGE_ANSWERS: usize = 8;
 
-/// Bytes that are handed to a connection at once.
+/// Maximum number of bytes of a response body that are passed to the connection at a time.
 pub const HTTP_CHUNK: usize = 64 << 10;
 
-/// Chunks of a streamed body (a snapshot, in or out) that wait in memory.
+/// Maximum number of buffered chunks of a streamed body, such as a snapshot upload or download. When the
+/// buffer is full, the producer waits.
 pub const HTTP_CHUNKS_AHEAD: usize = 4;
 
-/// A streamed body that stands still so long is given up, ms.
+/// How long a streamed body may make no progress before the transfer is aborted, in milliseconds.
 pub const HTTP_STALL_MS: u64 = 15_000;
 
-/// Time for a request whose body or answer is streamed, ms: 100 GB at 30 MB/s.
+/// Time allowed for a request whose body or response is streamed, in milliseconds. This is enough for 100 GB
+/// at 30 MB/s. After it, the connection is closed.
 pub const HTTP_STREAM_MS: u64 = 3_600_000;
 
-/// Rows of a list in the console; it says how many there are beyond.
+/// Maximum number of rows in a list in the console. The console indicates when it has omitted further rows.
 pub const CONSOLE_ROWS: usize = 1000;
 
-/// Rows of one page of sessions or children.
+/// Number of rows on one page of sessions or children.
 pub const CONSOLE_PAGE_ROWS: usize = 50;
 
-/// Characters of a client's identity, or of the path of its ephemeral, that are kept and reported.
+/// Maximum number of characters that are kept and shown of a client's identity or of the path of one of its
+/// ephemerals. Longer text is truncated.
 pub const CONSOLE_NAME_CHARS: usize = 200;
 
-/// Sessions that expired or were ended, of which a member keeps a record: about 3 MB with usual names.
+/// Number of records that a member keeps of sessions that expired or were ended by a server or an operator.
+/// The oldest record is dropped first. With typical names, they take about 3 MB.
 pub const ENDED_SESSIONS_KEPT: usize = 10_000;
 
-/// Sessions that their clients closed, of which a member keeps a record.
+/// Number of records that a member keeps of sessions that were closed by their clients. The oldest record is
+/// dropped first.
 pub const CLOSED_SESSIONS_KEPT: usize = 1000;
 
-/// Live sessions without a connection here whose clients a member remembers: at least this many, at most twice as many.
+/// Number of live sessions whose client details a member remembers after the client has disconnected from it.
+/// The details are kept in two generations of this size, so the member remembers at least this many and at
+/// most twice as many.
 pub const SESSION_CLIENTS_KEPT: usize = 110_000;
 
-/// Time for one inquiry to another member, with its TLS handshake and authentication, ms.
+/// Timeout of one inquiry, in milliseconds, including the TLS handshake and authentication. An inquiry is a
+/// request in which the console asks another member for its data.
 pub const INQUIRY_MS: u64 = 2000;
 
-/// Time before a member that took no inquiry gets the next one, ms.
+/// How long to wait before sending another inquiry to a member that did not support the last one, in
+/// milliseconds.
 pub const INQUIRY_RETRY_MS: u64 = 60_000;
 
-/// Inquiries that a member answers at once. Each takes one of [`super::BLOCKING_THREADS`].
+/// Maximum number of inquiries that a member answers concurrently. Each occupies one of the
+/// [`super::BLOCKING_THREADS`]. Further inquiries wait.
 pub const INQUIRIES_AT_ONCE: usize = 2;
 
-/// Longest question of an inquiry, bytes. It has the identities from the head of one request.
+/// Maximum size of an inquiry, in bytes. A larger one is rejected. The value leaves room for the identities
+/// from the head of one HTTP request.
 pub const INQUIRY_QUESTION_BYTES: usize = 64 << 10;
 
-/// Longest answer, bytes: a page of sessions whose names consist of escaped characters only.
+/// Maximum size of the answer to an inquiry, in bytes. A larger one is rejected. The value fits a page of
+/// sessions even if every character of their names has to be escaped.
 pub const INQUIRY_ANSWER_BYTES: usize = 256 << 10;
 
-/// The period over which the use of a rate limit is measured, ms.
+/// The window over which the reported utilization of a rate limit is measured, in milliseconds.
 pub const RATE_WINDOW_MS: u64 = 5000;
 
-/// Bytes of the paths in one list of the console or of `usage`; the list ends with the row that exceeds it. The tree
-/// stores a long ancestor once, but every row below it repeats it.
+/// Maximum total length of the paths in one list of the console or of the `usage` command, in bytes. The list
+/// ends with the row that exceeds it.
+///
+/// The tree stores the name of an ancestor only once, but every row below that ancestor repeats it, so a list
+/// can be far larger than the tree.
 pub const CONSOLE_LIST_BYTES: usize = 256 << 10;
 
-/// Characters of a path that a row of the console shows.
+/// Maximum number of characters of a path that a console row shows. Longer paths are truncated.
 pub const CONSOLE_PATH_CHARS: usize = 1024;
 
-/// Bytes of the links to a znode's ancestors. Each repeats the path so far, so their sum grows with its square.
+/// Maximum total length of the paths in the links to a znode's ancestors, in bytes. Beyond it, only the
+/// direct parent is still linked. Each link repeats the path up to that ancestor, so the total would
+/// otherwise grow quadratically with the depth.
 pub const CONSOLE_ANCESTOR_BYTES: usize = 4 << 10;
 
-/// Levels of JSON that the console indents. Deeper data is shown as it is, because every line repeats the indentation.
+/// Maximum nesting depth of JSON data that the console pretty-prints. Deeper data is shown unformatted,
+/// because the indentation would be repeated on every line.
 pub const CONSOLE_JSON_DEPTH: usize = 16;
 
-/// Bytes of a znode's data that the console shows.
+/// Maximum number of bytes of a znode's data that the console shows. The rest is omitted.
 pub const CONSOLE_DATA: usize = 8 << 10;
 
-/// Points of the console's charts: an hour.
+/// Number of data points in the console's charts, which together cover one hour.
 pub const HISTORY_POINTS: usize = 240;
 
-/// Time between two of them, ms.
+/// Interval between two data points in the console's charts, in milliseconds.
 pub const HISTORY_EVERY_MS: u64 = 15_000;
 
-/// Znodes that a search by name looks at with the tree's lock.
+/// Maximum number of znodes that a search by name examines before it releases the tree's lock.
 pub const SEARCH_STEP: usize = 1000;
 
-/// Znodes that it looks at, all in all.
+/// Maximum total number of znodes that a search by name examines. The search then stops and reports that its
+/// result is incomplete.
 pub const SEARCH_ZNODES: usize = 1_000_000;
 
-/// Bytes of a path that count as one more znode of a search, because the search copies and hashes them.
+/// Number of path bytes that a search charges as one additional znode, because it has to copy and hash them.
 pub const SEARCH_BYTES_A_ZNODE: usize = 256;
 
-/// Parts of the tree that the console shows, and that one gets who does not say how many.
+/// Number of rows in the console's usage tables, and the default number of subtrees that the `usage` command
+/// returns.
 pub const CONSOLE_USAGE: usize = 20;
 
-/// Znodes that a search for the largest parts of the tree looks at in one step, with the tree's lock.
+/// Maximum number of znodes that a search for the largest subtrees examines before it releases the tree's
+/// lock.
 pub const USAGE_STEP: usize = 10_000;
 
-/// Znodes that such a search looks at, all in all.
+/// Maximum total number of znodes that a search for the largest subtrees examines. The search then stops and
+/// reports that its result is incomplete.
 pub const USAGE_ZNODES: usize = 1_000_000;
 
-/// Levels below a path that one may ask for.
+/// Maximum value of the `depth` parameter of the `usage` command, in levels below the given path.
 pub const USAGE_DEPTH: usize = 8;
 
-/// Threads that ask other members for the console: four pages at a time, and members whose names are not found at once.
+/// Maximum number of threads that send inquiries to other members for the console. The value allows for four
+/// page loads at once, plus threads that are still waiting for a slow DNS lookup. If no thread is available,
+/// the member is shown as not having answered in time.
 pub const MEMBERS_ASKED: usize = 64;
 
-/// The largest znodes and lists of children are told apart in steps of so many bytes; smaller ones are not tracked.
+/// Granularity, in bytes, of the indexes of the largest znodes and child lists. Sizes within the same step
+/// rank as equal, and anything smaller than one step is not tracked.
 pub const SIZE_STEP: u64 = 4096;
 
-/// How long an operator's request waits until a session has ended or the leadership is handed over, ms. It covers a
-/// hand-over (`syncLimit`, usually 10 s) and the election after it, and stays below [`HTTP_ANSWER_MS`].
+/// How long an operator's request waits for a session to end or for the leadership to be transferred, in
+/// milliseconds. After it, the operator is told that the action may still take effect.
+///
+/// The value covers a transfer (`syncLimit`, usually 10 seconds) and the election after it, and is less than
+/// [`HTTP_ANSWER_MS`].
 pub const ACTION_PATIENCE_MS: u64 = 45_000;

@@ -1,46 +1,61 @@
-//! Connections between members: their threads, and how far a learner may lag.
+//! Limits for the connections between members: their threads, and how far a learner may lag.
 //!
 //! # Invariants
 //!
-//! * Nothing that clients do takes up a thread or a place that is counted here.
+//! * Client traffic never occupies the threads or queues that are sized here.
 
-/// Threads of the links between leader and learners. While one does the member's work for a packet that it read, the
-/// other one reads and writes: more would find nothing to do.
+/// Number of threads that serve the links between a leader and its learners. While one thread processes a
+/// packet that it has read, the other keeps reading and writing. Additional threads would be idle.
 pub const LINK_THREADS: usize = 2;
 
-/// Threads of election connections: a handful of short messages.
+/// Number of threads that serve election connections. One is enough, because an election takes only a few
+/// short messages.
 pub const ELECTION_THREADS: usize = 1;
 
-/// By how much the niceness of these threads is below that of all others, where the system allows that.
+/// The amount subtracted from the nice value of the link and election threads, so that they run before other
+/// threads. It has no effect if the process is not allowed to raise its priority.
 pub const PEER_PRIORITY: i32 = 5;
 
-/// Threads of one port that may wait: for files of snapshots and logs, for resolvers and KDCs. More than connections
-/// that may be saying who they are ([`PEER_HANDSHAKES`](super::PEER_HANDSHAKES)), so that a snapshot never waits behind
-/// logins. They are started when they are needed.
+/// Maximum number of threads per peer port for blocking work, such as reading snapshots and logs, resolving
+/// names and contacting a KDC. Threads are started on demand.
+///
+/// The value is greater than [`PEER_HANDSHAKES`](super::PEER_HANDSHAKES), so that authentications can never
+/// occupy all threads and delay a snapshot.
 pub const PEER_BLOCKING_THREADS: usize = 256;
 
-/// Bytes of proposals that may wait for the connection of a learner that joins; what comes later it gets from the log on
-/// disk. Far below [`LINK_OUTBOX_BYTES`](super::LINK_OUTBOX_BYTES), past which a link ends.
+/// Maximum bytes of proposals queued in memory for a learner that is joining. Later proposals are sent to it
+/// from the log on disk instead. The value is well below [`LINK_OUTBOX_BYTES`](super::LINK_OUTBOX_BYTES), at
+/// which the link would be closed.
 pub const LEARNER_QUEUE_BYTES: usize = 64 << 20;
 
-/// What is written while a learner is sent a stretch of the log: up to so many bytes the rest follows at once, and
-/// NEWLEADER behind it. More is another stretch.
+/// The backlog, in bytes, below which a joining learner switches from the log to the live stream.
+///
+/// While the leader sends a range of its log, new transactions accumulate. If they amount to no more than
+/// this, the leader sends them immediately, followed by NEWLEADER. Otherwise it sends another range from the
+/// log.
 pub const LEARNER_GAP_BYTES: u64 = 32 << 20;
 
-/// Bytes of large committed transactions that a follower may lack before the next ones wait for it. Four writes of its
-/// log: one that keeps up stays below.
+/// Maximum bytes of large committed transactions that a follower may be missing before the leader delays
+/// further large commits for it. This equals four full writes of the follower's log, so a follower that keeps
+/// up stays below it.
 pub const FLOW_CONTROL_BYTES: usize = 8 << 20;
 
-/// How long after its proposal a large transaction waits for such a follower at most, ms; and for how long the follower
-/// may have acknowledged nothing. [`OUTSTANDING_BYTES`](super::OUTSTANDING_BYTES) in this time are 40 MB/s.
+/// Maximum time for which flow control delays the commit of a large transaction, in milliseconds from its
+/// proposal. A follower that has acknowledged nothing for this long is not waited for at all.
+///
+/// Even at the maximum delay, [`OUTSTANDING_BYTES`](super::OUTSTANDING_BYTES) per interval allows a
+/// throughput of 40 MB/s.
 pub const FLOW_CONTROL_MS: u64 = 100;
 
-/// Sessions that one packet tells the leader of, and that it takes note of in one step: a fraction of a millisecond.
+/// Maximum number of active sessions that a learner reports to the leader in one packet. Longer lists are
+/// split. The leader processes a packet in one step, which takes a fraction of a millisecond at this size.
 pub const TOUCHES_A_STEP: usize = 4096;
 
-/// The period of the timer with which a link notices that the core sends nothing, ms. A little more than
-/// [`PING_INTERVAL_MS`](super::PING_INTERVAL_MS), so that a healthy member sends no keep-alives.
+/// Period of the timer with which a link detects that the core has stopped sending, in milliseconds. The link
+/// then sends keep-alives on its own. The period is slightly longer than
+/// [`PING_INTERVAL_MS`](super::PING_INTERVAL_MS), so that a healthy member sends none.
 pub const KEEP_ALIVE_TICK_MS: u64 = 125;
 
-/// For how many such periods a link vouches for a core that sends nothing: four seconds.
+/// Number of timer periods, four seconds in total, for which a link sends keep-alives on behalf of a silent
+/// core. It then stops, so that the peer notices a core that is stuck.
 pub const KEEP_ALIVE_TICKS: u32 = 32;

@@ -1,74 +1,93 @@
-//! Bounds of a member as leader and learner.
-//!
-//! # Invariants
-//!
-//! * What others can make grow has its bound here.
+//! Limits and timeouts that apply to an ensemble member in its roles as leader and learner.
 
-/// Bytes of committed transactions kept in memory for learners that lag, beside `commitLogCount`:
-/// 500 transactions of the largest size would be half a gigabyte. Past it the log on disk is read.
+/// Maximum bytes of committed transactions kept in memory for lagging learners. Older transactions are read
+/// from the log on disk. This applies in addition to `commitLogCount`, because 500 transactions of the
+/// maximum size would take half a gigabyte.
 pub const WINDOW_BYTES: usize = 64 << 20;
 
-/// Learners that a leader serves at a time; past it a connection is closed. Ensembles have tens.
+/// Maximum number of learners that a leader serves at a time. Further connections are closed. Real ensembles
+/// have a few dozen at most.
 pub const LEADER_LINKS: usize = 4096;
 
-/// Sessions whose end a leader remembers where local sessions are enabled: what learners forwarded for
-/// them before they heard of it is refused. They hear within a round trip; an expiry storm of this many
-/// sessions within one is more than a server holds.
+/// Number of recently ended sessions that a leader remembers when local sessions are enabled. The oldest is
+/// forgotten first.
+///
+/// The leader uses this list to refuse requests that a learner forwarded before it knew that the session had
+/// ended. A learner finds out within one round trip, and no server holds enough sessions for this many to end
+/// in that time.
 pub const LEADER_ENDED_SESSIONS: usize = 65_536;
 
-/// A connection is held through an election for at most its session timeout divided by this. Clients give up after a
-/// third (kazoo, counted from its ping) or two thirds (Java and C) of the timeout without a reply.
+/// The session timeout divided by this value is the longest time for which a client connection is kept open
+/// during an election. After that, the connection is closed.
+///
+/// Clients give up anyway when they get no reply for a third of the timeout (kazoo, counted from its ping) or
+/// for two thirds of it (the Java and C clients).
 pub const HOLD_SHARE_OF_TIMEOUT: u32 = 4;
 
-/// The size of the history that a member keeps unapplied for the sake of its held connections. A member that has missed
-/// more than this closes them.
+/// Maximum bytes of transactions that a member receives and leaves unapplied while it keeps client
+/// connections open during a change of leader. A member that has missed more than this closes the
+/// connections.
 pub const HELD_HISTORY_BYTES: usize = 128 << 20;
 
-/// Bytes of packets that a learner holds while its disk installs a snapshot or cuts its log; past it
-/// it leaves the leader, and comes again.
+/// Maximum bytes of packets that a learner buffers while its disk installs a snapshot or truncates the log.
+/// Beyond it, the learner disconnects from the leader and joins again.
 pub const LEARNER_HELD_BYTES: usize = 256 << 20;
 
-/// Time after its last confirmed contact for which a member answers even sessions with very short timeouts, ms. In a
-/// healthy ensemble that contact is at most four ping intervals old.
+/// Minimum duration of a lease, in milliseconds. For this long after its last confirmed contact with the
+/// leader, a member answers even sessions with very short timeouts. In a healthy ensemble, that contact is at
+/// most four ping intervals old.
 pub const SHORTEST_LEASE_MS: u64 = 500;
 
-/// Shortest time between two log lines about output that is held back for lack of a lease, ms.
+/// Minimum interval between two log lines about output that is withheld because a lease has run out, in
+/// milliseconds.
 pub const OUTPUT_HELD_LOGGED_MS: u64 = 10_000;
 
-/// Learners that wait for a member to become the leader; past it a connection is closed.
+/// Maximum number of learners that may connect to a member before it has become the leader. Further
+/// connections are closed.
 pub const WAITING_LEARNERS: usize = 1024;
 
-/// Packets of such a learner: it has to wait after the first one. Past it the connection is closed.
+/// Maximum number of packets that a learner may send before the member has become the leader. Beyond it, the
+/// connection is closed. A correct learner sends only one and then waits for the reply.
 pub const WAITING_PACKETS: usize = 4;
 
-/// Connections to a leader that are tried in one role, for about half a second as in ZooKeeper; then a
-/// new election begins.
+/// Maximum number of times that a learner dials the same leader before it starts a new election. As in
+/// ZooKeeper, the attempts take about half a second in total.
 pub const DIAL_TRIES: u32 = 10;
 
-/// Time after the first attempt to connect to a leader from which a failed dial is not repeated, ms. The network layer
-/// makes several attempts for each dial, so the count alone would keep a member at a wrong leader for many seconds.
+/// Time after the first attempt to connect to a leader from which a failed dial is no longer retried, in
+/// milliseconds. The network layer makes several attempts for each dial, so [`DIAL_TRIES`] alone would keep a
+/// member dialling the wrong leader for many seconds.
 pub const REDIAL_LEADER_MS: u64 = 1500;
 
-/// A leader that closes a connection of this age without having sent a packet is not dialled again, ms.
+/// If a leader closes a connection that has been open for this many milliseconds without sending a packet,
+/// the learner does not dial it again. Such a leader was not merely late; it has resigned or lost the
+/// election.
 pub const LEADER_RESIGNED_MS: u64 = 500;
 
-/// Half the pause before the second try to connect to a leader, ms; it doubles up to
-/// `leaderConnectDelayDuringRetryMs`. The leader knows of its election at most some messages later.
+/// Half of the delay before the second attempt to connect to a leader, in milliseconds. The delay doubles
+/// with each attempt, up to `leaderConnectDelayDuringRetryMs`. It starts short because a leader learns of its
+/// election at most a few messages after its followers.
 pub const DIAL_FIRST_MS: u64 = 2;
 
-/// Sessions that observers behind a follower heard of, kept until the leader's next ping; further ones are left to
-/// the ping after it. A leader has that many sessions at most.
+/// Maximum number of active sessions that a relaying follower collects from its observers between two pings
+/// of the leader. Further sessions are left for a later ping. A leader is not expected to have more sessions
+/// than this.
 pub const RELAY_TOUCHES: usize = 1 << 20;
-/// Answers to pings that one end of a link remembers until the leader has vouched for them.
+/// Maximum number of ping replies that each end of a link remembers until the leader has confirmed them.
+/// Beyond it, the newest entry is replaced, which only delays a confirmation.
 pub const PENDING_ANSWERS: usize = 256;
-/// The longest time between two regular rounds of a leader's pings, ms.
+/// Maximum interval between two regular rounds of a leader's pings, in milliseconds.
 pub const PING_INTERVAL_MS: u64 = 100;
-/// After how long without an answer a disk counts as stalled, ms, unless `peerSilenceMs` is greater.
+/// How long a disk may leave an operation unanswered before it counts as stalled, in milliseconds. If
+/// `peerSilenceMs` is greater, that value is used instead.
 pub const DISK_PATIENCE_MS: u64 = 1000;
-/// How many times as long an established leader waits for its disk before it gives way to its followers.
+/// The multiple of the disk stall timeout that an established leader waits before it steps down. It can
+/// afford to wait longer, because a quorum of followers keeps committing without its disk.
 pub const STALLED_LEADER_PATIENCE: u32 = 5;
-/// The memory of transactions waiting for a stalled disk at which a member ends its role.
+/// Maximum bytes of transactions that may queue up for a stalled disk. When it is reached, the member ends
+/// its role as leader or learner.
 pub const STALLED_BACKLOG_BYTES: usize = 256 << 20;
 
-/// How often a leader notes how far its learners are, for the admin server, ms: people look, not programs.
+/// Minimum interval at which a leader publishes the progress of its learners to the admin server, in
+/// milliseconds. The values are meant for people to read, so they need not be more current.
 pub const LEARNERS_TOLD_MS: u64 = 250;

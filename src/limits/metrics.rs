@@ -1,62 +1,66 @@
-//! Bounds of metrics: cells, keys, lists, samples.
-//!
-//! # Invariants
-//!
-//! * As in [`super`].
+//! Limits on the memory and CPU time that metrics use: counter slots, label values, histories and sampling
+//! rates.
 
-/// Threads that count in cells of their own; further threads share one set of
-/// cells with atomic additions (slower, never wrong). At most 64.
+/// Number of threads that get their own counter slots. Further threads share one set of slots with atomic
+/// additions, which is slower but still exact. The value must not exceed 64.
 pub const METRIC_THREAD_SLOTS: usize = 48;
 
-/// Bits of the largest value (milliseconds, bytes, counts) that the percentile
-/// buckets of a summary tell apart; larger values count in the last bucket.
+/// Number of bits in the largest value (milliseconds, bytes or counts) that a summary's histogram can
+/// distinguish. Larger values are counted in the last bucket.
 pub const METRIC_HISTOGRAM_MAX_BITS: u32 = 40;
 
-/// Keys (top-level paths, server ids) that a keyed metric tells apart. Clients
-/// choose top-level paths, so the number is bounded; values of further keys
-/// are kept together under the key `*`.
+/// Maximum number of distinct keys in a keyed metric, such as top-level paths or server IDs. The limit is
+/// needed because clients choose the paths. Further keys are counted together under the key `*`.
 pub const METRIC_SET_KEYS: usize = 512;
 
-/// Longest such key, bytes: each scrape prints it in many lines. Longer ones count under `*`.
+/// Maximum length of a metric's key, in bytes, because each scrape prints it on many lines. Longer keys are
+/// counted under `*`.
 pub const METRIC_KEY_BYTES: usize = 256;
 
-/// Seconds between two marks of the exposition's window, as ZooKeeper's
-/// summaries rotate.
+/// Interval at which the sliding window of the exported summaries advances, in seconds. ZooKeeper's summaries
+/// rotate at the same interval.
 pub const METRIC_WINDOW_MARK_SECONDS: u64 = 120;
 
-/// Marks that the exposition's window reaches back: ten minutes, as ZooKeeper's.
+/// Number of intervals that the sliding window covers. This makes it ten minutes long, as in ZooKeeper.
 pub const METRIC_WINDOW_MARKS: usize = 5;
 
-/// Slow operations that are kept for the operator to look at; older ones go.
+/// Number of recent slow operations that are kept for the operator to inspect. The oldest is dropped first.
 pub const SLOW_KEPT: usize = 64;
 
-/// Longest path and principal of a slow operation that is kept, bytes; the rest is cut off.
+/// Maximum length of the path and of the principal recorded for a slow operation, in bytes. Longer text is
+/// truncated.
 pub const SLOW_TEXT: usize = 256;
 
-/// Keys of the sketch of who asks most: whoever asks more than one request in so many is in it.
+/// Number of keys in each sketch that tracks the busiest clients or paths. A key that accounts for more than
+/// one in this many requests is guaranteed to be in the sketch. When the sketch is full, a new key replaces
+/// the least frequent one.
 pub const TOP_KEYS: usize = 128;
 
-/// Longest key of that sketch, bytes; the rest is cut off.
+/// Maximum length of a key in those sketches, in bytes. Longer keys are truncated.
 pub const TOP_TEXT: usize = 96;
 
-/// Keys of it that are printed.
+/// Number of entries that each top-N metric exports, such as the busiest clients or the largest subtrees.
 pub const TOP_PRINTED: usize = 10;
 
-/// One of so many requests goes into it: the others cost a thread's own counter.
+/// One in this many requests is added to the sketches of the busiest clients and paths. The other requests
+/// only increment a thread-local counter.
 pub const TOP_SAMPLE: u32 = 32;
 
-/// A count of it that reaches this halves them all: what is printed tells of the last hours, not of the
-/// first ones.
+/// When a count in a sketch reaches this value, all its counts are halved. The sketch therefore reflects
+/// recent hours rather than the whole uptime.
 pub const TOP_HALVED_AT: u64 = 1 << 24;
 
-/// One of so many reads on a connection's thread is timed for `read_final_proc_time_ms`.
+/// One in this many reads on a connection's thread is timed for the `read_final_proc_time_ms` metric.
 pub const READ_SAMPLE: u32 = 64;
 
-/// Principals of the keytab that metrics tell of. A server's keytab has one or two.
+/// Maximum number of keytab principals that are exported as metrics. Further ones are omitted. A server's
+/// keytab normally has one or two.
 pub const KEYTAB_PRINTED: usize = 16;
 
-/// A look into the keytab is as good for so long, ms: scrapes come more often than keys change.
+/// How long the contents of the keytab are cached for metrics, in milliseconds. Scrapes are much more
+/// frequent than key changes.
 pub const KEYTAB_LOOK_MS: u64 = 30_000;
 
-/// How long a scraper's connection may rest between two scrapes, ms: longer than the usual intervals.
+/// How long a scraper's connection may be idle before it is closed, in milliseconds. The value is longer than
+/// the usual scrape intervals.
 pub const METRICS_IDLE_MS: u64 = 90_000;

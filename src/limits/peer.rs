@@ -1,105 +1,130 @@
-//! Bounds of what members of an ensemble say to each other.
+//! Limits and timeouts for the traffic between the members of an ensemble.
 //!
 //! # Invariants
 //!
-//! * A stranger is held to them before it has proven anything.
+//! * These limits also apply to a peer that has not authenticated yet.
 
-/// Most identities of a forwarded request: a client proves one by each scheme, and may add digests; past it the
-/// link is closed.
+/// Maximum number of identities in a forwarded request. Beyond it, the link is closed. A client normally has
+/// one identity per scheme, plus any digest identities that it adds.
 pub const PEER_AUTH_IDS: usize = 4096;
 
-/// Bytes of all identities of a forwarded request; past it the link is closed.
+/// Maximum total size of the identities in a forwarded request, in bytes. Beyond it, the link is closed.
 pub const PEER_AUTH_BYTES: usize = 1 << 20;
 
-/// Longest notification of an election, bytes (`QuorumCnxManager.PACKETMAXSIZE`); past it the connection is closed.
+/// Maximum size of an election notification, in bytes. Beyond it, the connection is closed. The value is
+/// ZooKeeper's `QuorumCnxManager.PACKETMAXSIZE`.
 pub const PEER_NOTIFICATION_BYTES: usize = 512 << 10;
 
-/// Longest list of addresses in the first message of an election connection, bytes
-/// (`QuorumCnxManager.maxBuffer`); past it the connection is closed.
+/// Maximum size of the address list in the first message of an election connection, in bytes. Beyond it, the
+/// connection is closed. The value is ZooKeeper's `QuorumCnxManager.maxBuffer`.
 pub const PEER_INITIAL_BYTES: usize = 2048;
 
-/// Connections of servers that are saying who they are, at each port; further ones are closed. A handshake takes
-/// milliseconds, and an ensemble has few members.
+/// Maximum number of concurrent handshakes on each peer port. Further connections are closed. This is ample,
+/// because a handshake takes milliseconds and an ensemble has few members.
 pub const PEER_HANDSHAKES: usize = 128;
 
-/// Those of one address: several members may share one, and each calls once at a time.
+/// Maximum number of concurrent handshakes from one address on each peer port. Further connections are
+/// closed. Several members may share an address, but each makes only one connection at a time.
 pub const PEER_HANDSHAKES_OF_ONE: usize = 32;
 
-/// Servers outside of the configuration that may have an election connection: those that are about to join.
+/// Maximum number of servers outside the configuration that may have an election connection. Further ones are
+/// refused. Such connections come from servers that are about to join the ensemble.
 pub const PEER_STRANGERS: usize = 32;
 
-/// Pause between two tries to bind the election port, ms (`QuorumCnxManager.Listener`).
+/// Delay between two attempts to bind the election port, in milliseconds, as in ZooKeeper's
+/// `QuorumCnxManager.Listener`.
 pub const ELECTION_BIND_PAUSE_MS: u64 = 1000;
 
-/// How long a member may take to read a notification, ms; past it the connection is given up.
+/// Timeout for sending an election notification, in milliseconds. After it, the connection is closed.
 pub const ELECTION_WRITE_MS: u64 = 10_000;
 
-/// Head start of one address of a name over the next, ms (the "connection attempt delay" of RFC 8305). It avoids a
-/// second connection where the first address works.
+/// When a name resolves to several addresses, the delay between starting to connect to one and to the next,
+/// in milliseconds. This is the "connection attempt delay" of RFC 8305. It avoids a second connection if the
+/// first address works.
 pub const ADDRESS_HEAD_START_MS: u64 = 100;
 
-/// How much longer a member's other addresses are awaited after one has refused the last attempt, ms. A refusal usually
-/// means that the member is not listening, and a silent address must not delay that news. ZooKeeper gives an address
-/// the same time to prove that it is reachable.
+/// How much longer to wait for a member's other addresses after one address has refused its last attempt, in
+/// milliseconds.
+///
+/// A refusal usually means that the member is not listening, and an unresponsive address should not delay
+/// that conclusion. ZooKeeper allows an address the same time to prove that it is reachable.
 pub const AFTER_REFUSAL_MS: u64 = 1000;
 
-/// How long a dial holds back an address whose last connection delivered nothing, ms. It is well below
-/// [`AFTER_REFUSAL_MS`], so that the address is still tried when the others refuse.
+/// Maximum delay before dialling an address whose previous connection delivered no data, in milliseconds. It
+/// is well below [`AFTER_REFUSAL_MS`], so that the address is still tried when the other addresses refuse.
 pub const SILENT_ADDRESS_DELAY_MS: u64 = AFTER_REFUSAL_MS / 2;
 
-/// How many such addresses are remembered for one port of a member, whose name may resolve to ever new ones.
+/// Maximum number of unresponsive addresses remembered for one port of a member. The oldest is forgotten
+/// first. The limit is needed because a name may keep resolving to new addresses.
 pub const SILENT_ADDRESSES: usize = 16;
 
-/// First pause before a member is called again to whom something is to be said, ms; it doubles.
+/// Initial delay before redialling a member for which a notification is waiting, in milliseconds. The delay
+/// doubles with each attempt.
 pub const ELECTION_REDIAL_MS: u64 = 50;
 
-/// Further calls of a member that cannot be reached, until the next notification: about three seconds.
+/// Number of times that an unreachable member is redialled, which takes about three seconds. After that, it
+/// is not dialled again until there is a new notification for it.
 pub const ELECTION_REDIALS: u32 = 5;
 
-/// Notifications of one member that are taken in a row, and then per second: an election takes a handful of each.
+/// Number of election notifications that are accepted from one member in a burst. Beyond it, reading slows
+/// down to [`ELECTION_NOTES_PER_SECOND`]. An election needs only a few.
 pub const ELECTION_NOTES_BURST: f64 = 200.0;
-/// See [`ELECTION_NOTES_BURST`].
+/// The sustained rate at which election notifications are read from one member, per second.
 pub const ELECTION_NOTES_PER_SECOND: f64 = 100.0;
 
-/// Bytes that may wait for a link; past it the link ends. Over a link of 1 Gbit/s they take two seconds. What is written
-/// while a learner joins waits in the log ([`LEARNER_QUEUE_BYTES`](super::LEARNER_QUEUE_BYTES)).
+/// Maximum bytes queued for sending on one link. Beyond it, the link is closed. This much takes two seconds
+/// to send at 1 Gbit/s.
+///
+/// A joining learner does not reach this limit, because its backlog stays in the log (see
+/// [`LEARNER_QUEUE_BYTES`](super::LEARNER_QUEUE_BYTES)).
 pub const LINK_OUTBOX_BYTES: usize = 256 << 20;
 
-/// Of so many puts into the queue of a learner one is timed: a clock for each would cost more than it tells.
+/// One in this many entries in a learner's send queue is timed, to measure the queueing delay. Reading the
+/// clock for every entry would be too expensive.
 pub const LINK_MARK_EVERY: u32 = 64;
 
-/// Bytes that a link takes out of its queue, or writes of a stream, at once.
+/// Maximum number of bytes that a link takes from its queue, or from a stream, for one write.
 pub const LINK_WRITE_BYTES: usize = 256 << 10;
 
-/// So much at most is sent over a link by the thread that has it; more is left to the link's task.
+/// Maximum number of bytes that the thread that produced them writes directly to a link's socket. Larger
+/// amounts are left to the link's task.
 pub const LINK_SPOT_BYTES: usize = 8 << 10;
 
-/// With more links than that all is left to their tasks: the core would pay for one write after the other.
+/// Maximum number of links for which the producing thread writes directly to the sockets. With more links,
+/// all writes are left to the links' tasks, because the core would have to make them one after another.
 pub const LINKS_ON_THE_SPOT: usize = 8;
 
-/// Packets from this size on are written from where they are; smaller ones are copied together.
+/// Size in bytes from which a packet is written without being copied. Smaller packets are copied into one
+/// buffer and written together.
 pub const LINK_COPY_BYTES: usize = 16 << 10;
 
-/// How long the last bytes of a link may take to leave, ms.
+/// How long a closing link may take to send its remaining bytes, in milliseconds. After it, the link is
+/// dropped.
 pub const LINK_HANGUP_MS: u64 = 2000;
 
-/// How often the progress of a stream or snapshot is told, ms: more often than any tick.
+/// Interval at which a link reports to the core that a stream or snapshot transfer is making progress, in
+/// milliseconds. It is shorter than any practical tick.
 pub const LINK_PROGRESS_MS: u64 = 100;
 
-/// Bytes of packets of one link that the core has not handled; then the link is not read.
+/// Maximum bytes of received packets from one link that the core has not processed yet. While it is reached,
+/// the link is not read.
 pub const LINK_INBOX_BYTES: usize = 16 << 20;
 
-/// Largest payload of a packet beside what `jute.maxbuffer` lets a client ask, bytes; past it the link ends.
+/// The allowance for a packet's payload in addition to twice `jute.maxbuffer`, in bytes. A larger packet
+/// closes the link.
 pub const LINK_PACKET_BYTES: usize = 64 << 20;
 
-/// Largest payload of a learner's first packet, bytes; it has 20.
+/// Maximum payload of a learner's first packet, in bytes. A larger packet closes the connection. The real
+/// payload has 20 bytes.
 pub const LINK_FIRST_PACKET_BYTES: usize = 1024;
 
-/// Bytes that one read of a link takes at most.
+/// Size of the buffer that a link allocates for reading, in bytes.
 pub const LINK_READ_BYTES: usize = 256 << 10;
 
-/// First pause of a learner that does not reach its leader, ms; it doubles up to `leaderConnectDelayDuringRetryMs`.
+/// Initial delay before a learner retries a failed connection to its leader, in milliseconds. The delay
+/// doubles up to `leaderConnectDelayDuringRetryMs`.
 pub const LINK_DIAL_FIRST_MS: u64 = 5;
 
-/// Tries to reach a leader with the whole pause between them (`Learner.connectToLeader`).
+/// Number of attempts to reach a leader that are spaced by the full `leaderConnectDelayDuringRetryMs`, as in
+/// ZooKeeper's `Learner.connectToLeader`. The dial fails after the last one.
 pub const LINK_DIALS: usize = 5;

@@ -1,64 +1,76 @@
-//! Bounds of backup, restore, comparison and ACL plans.
+//! Limits of the tools for backup, restore, comparison and ACL changes.
 //!
 //! # Invariants
 //!
-//! * What an archive, a plan or an ensemble may say is bounded before it is kept.
+//! * Input from an archive, an ACL plan or an ensemble is checked against its limit before it is held in
+//!   memory.
 
-/// Bytes of a member that one checksum of the manifest covers: damage is named to this block.
+/// Size of the blocks into which each file in an archive is divided for checksums, in bytes. Damage can be
+/// located to within one block.
 pub const ARCHIVE_BLOCK: usize = 1 << 20;
 
-/// Most members of an archive: a log segment each, months of hourly runs; past it the archive is refused.
+/// Maximum number of files in an archive. An archive with more is rejected. Each log segment is one file, so
+/// this covers months of hourly backups.
 pub const ARCHIVE_MEMBERS: usize = 100_000;
 
-/// Largest manifest, bytes: a terabyte of members has 12 MiB of block checksums.
+/// Maximum size of an archive's manifest, in bytes. A larger one is rejected. The block checksums for a
+/// terabyte of files take 12 MiB.
 pub const ARCHIVE_MANIFEST_BYTES: usize = 32 << 20;
 
-/// Bytes a second that a backup reads, unless told otherwise: leaves disk and processor to the server. A
-/// million znodes of 100 bytes take half a minute.
+/// Default rate at which a backup reads, in bytes per second. It leaves disk and CPU capacity for the server.
+/// At this rate, a million znodes of 100 bytes take half a minute.
 pub const BACKUP_BYTES_PER_SECOND: u64 = 16 << 20;
 
-/// Niceness of a backup: a server on the same machine goes first.
+/// The nice value of a backup process, so that a server on the same machine has priority.
 pub const BACKUP_NICENESS: i32 = 10;
 
-/// Bytes of a backup or a restored file after which it is synced: as for snapshots, the sync of a log
-/// on the same disk never finds a long queue before itself.
+/// Number of bytes after which a backup or a restored file is synced while it is being written. As with
+/// snapshots, frequent syncs keep a sync of the transaction log on the same disk from waiting behind a large
+/// backlog.
 pub const BACKUP_SYNC_BYTES: u64 = 256 << 10;
 
-/// How often a backup begins anew when the server purged a file under it.
+/// Maximum number of attempts at a backup when the server purges a file that the backup is reading. After the
+/// last one, the backup fails.
 pub const BACKUP_ATTEMPTS: usize = 4;
 
-/// How often the end of a log that is being written is looked at again before what lies behind a gap
-/// counts as damage.
+/// Number of times that the end of a log that is still being written is read again when there are records
+/// after a gap. If the gap persists, it counts as damage.
 pub const BACKUP_RESCANS: usize = 8;
 
-/// Operations of one multi of a subtree that is restored.
+/// Maximum number of operations in one multi when a subtree is restored.
 pub const RESTORE_BATCH_OPS: usize = 200;
 
-/// Bytes of paths and data of one multi of a subtree that is restored: far below `jute.maxbuffer`.
+/// Maximum bytes of paths and data in one multi when a subtree is restored. The value is well below
+/// `jute.maxbuffer`.
 pub const RESTORE_BATCH_BYTES: usize = 256 << 10;
 
-/// How far a subtree restore advances sequence counters in total, unless the operator allows more. Each step is a create
-/// and a delete in the transaction log and in the audit log.
+/// Default limit on the total number of steps by which a subtree restore advances sequence counters. The
+/// operator can raise it with `--sequence-steps`. Each step adds a create and a delete to the transaction log
+/// and the audit log.
 pub const RESTORE_SEQUENCE_STEPS: u64 = 100_000;
 
-/// Steps of a sequence counter in one multi.
+/// Maximum number of steps by which one multi advances a sequence counter.
 pub const RESTORE_SEQUENCE_BATCH: usize = 500;
 
-/// Bytes of znodes that a comparison sorts in memory before they go to a temporary file.
+/// Bytes of znodes that a comparison sorts in memory before it spills them to a temporary file.
 pub const DIFF_RUN_BYTES: usize = 16 << 20;
 
-/// Znodes of an ensemble that are asked for at once.
+/// Number of requests that a tool pipelines when it walks or updates the znodes of a running ensemble.
 pub const WALK_AHEAD: usize = 64;
 
-/// Largest ACL plan, bytes: a million znodes.
+/// Maximum size of an ACL plan, in bytes, which is enough for a million znodes. A larger plan is rejected and
+/// has to be split.
 pub const ACL_PLAN_BYTES: usize = 256 << 20;
 
-/// Paths that an ACL audit prints for each finding; all of them are in its plan.
+/// Number of example paths that an ACL audit prints for each finding. The plan that the audit produces
+/// contains all paths.
 pub const AUDIT_EXAMPLES: usize = 10;
 
-/// Most different identities that an ACL audit counts; the rest is counted together.
+/// Maximum number of distinct identities that an ACL audit counts individually. Further identities are
+/// counted together.
 pub const AUDIT_IDENTITIES: usize = 10_000;
 
-/// How long a ZooKeeper leader's digests may stay wrong after a write to the root, ms. They are right again when that
-/// leader has no write pending for a moment. A mismatch that lasts longer is treated as a difference of the tree.
+/// How long the digests from a ZooKeeper leader may be wrong after a write to the root, in milliseconds. They
+/// become correct again as soon as that leader has no writes pending. A mismatch that lasts longer is treated
+/// as a real divergence of the tree.
 pub const MISPREDICTION_MS: u64 = 60_000;

@@ -1,24 +1,30 @@
-//! Bounds of what one client can pile up by asking.
+//! Limits on the state that a client can accumulate through its requests.
 //!
 //! # Invariants
 //!
-//! * Nothing that a client asks for makes a transaction that a follower would not take.
+//! * No client request can produce a transaction that a follower would reject as too large.
 
-/// Identities that a connection may hold when it adds one by an auth packet; past it AUTHFAILED. Each is looked at
-/// in every check of an ACL, and goes with every request to the leader. Clients add a handful.
+/// Maximum number of identities of one connection. An auth packet that would exceed it fails with AUTHFAILED.
+/// Clients normally add only a few. Every identity is examined in each ACL check, and is forwarded to the
+/// leader with each request.
 pub const IDENTITIES: usize = 256;
 
-/// Bytes of these identities; past it AUTHFAILED.
+/// Maximum total size of a connection's identities, in bytes. An auth packet that would exceed it fails with
+/// AUTHFAILED.
 pub const IDENTITY_BYTES: usize = 64 << 10;
 
-/// Size from which on requests under way count in [`OUTSTANDING_BYTES`]. Smaller ones are bounded by their number
-/// (`globalOutstandingLimit`).
+/// Size in bytes from which a request in flight counts towards [`OUTSTANDING_BYTES`]. Smaller requests are
+/// limited only by their number (`globalOutstandingLimit`).
 pub const LARGE_REQUEST: usize = 4 << 10;
 
-/// Bytes of large requests under way past which a connection that has some is not read. Whoever writes little waits
-/// behind them: a fifth of a second on a disk that has slowed to 20 MB/s. Two writes of the log fit, so it stays busy.
+/// Maximum total size of the large requests in flight, in bytes. Beyond it, the server stops reading from
+/// connections that have such requests in flight.
+///
+/// Small writes queue behind the large ones, so the value bounds their delay: 0.2 seconds on a disk that has
+/// slowed to 20 MB/s. It still holds two full writes of the log, which keeps the disk busy.
 pub const OUTSTANDING_BYTES: usize = 4 << 20;
 
-/// Bytes of ephemerals that the transaction of a session's end names; the path that reaches it is the last one, the
-/// rest goes unnamed. ZooKeeper reads a transaction of up to twice `jute.maxbuffer`.
+/// Maximum total length of the ephemeral paths listed in a session's close transaction, in bytes. The path
+/// that reaches the limit is the last one listed; the remaining ephemerals are deleted without being listed.
+/// This keeps the transaction readable by ZooKeeper, which accepts up to twice `jute.maxbuffer`.
 pub const CLOSE_PATHS_BYTES: usize = 512 << 10;

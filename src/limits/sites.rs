@@ -1,33 +1,40 @@
-//! Bounds of an ensemble with two sites.
-//!
-//! # Invariants
-//!
-//! * Times are milliseconds of a member's own monotonic clock.
+//! Timeouts and limits of an ensemble with two sites. Each member measures the times on its own monotonic
+//! clock.
 
-/// How often a member sends its heartbeat. The lag is known to within this time.
+/// Interval between a member's heartbeats, in milliseconds. This is also the precision with which the
+/// replication lag is known.
 pub const HEARTBEAT_MS: u64 = 250;
 
-/// The same during a planned switch, while writes wait. It stays below the rate at which an election connection is
-/// read ([`ELECTION_NOTES_PER_SECOND`](super::ELECTION_NOTES_PER_SECOND)).
+/// Interval between heartbeats during a planned switch, in milliseconds. It is shorter because writes are
+/// paused during the switch. The resulting rate stays below
+/// [`ELECTION_NOTES_PER_SECOND`](super::ELECTION_NOTES_PER_SECOND), the rate at which an election connection
+/// is read.
 pub const SWITCH_HEARTBEAT_MS: u64 = 20;
 
-/// After this silence `promote` no longer says that a site answers, and waits for it to time out.
+/// Time without a heartbeat after which `promote` no longer reports the other site as answering, in
+/// milliseconds. It then waits for that site to time out.
 pub const HEARTBEAT_OVERDUE_MS: u64 = 3 * HEARTBEAT_MS;
 
-/// A member whose last heartbeat is this old counts as gone: twelve heartbeats are missing.
+/// Time without a heartbeat after which a member is considered lost, in milliseconds. This equals twelve
+/// missed heartbeats.
 pub const HEARTBEAT_TIMEOUT_MS: u64 = 3000;
 
-/// A planned switch is refused while the standby site lags by more: writes would wait for as long.
+/// Maximum lag of the standby site at which a planned switch is allowed, in milliseconds. With more lag the
+/// switch is refused, because writes would be paused until the standby has caught up.
 pub const SWITCH_LAG_MS: u64 = 2000;
 
-/// How long the leader holds writes back for a planned switch. Past it the switch is given up.
+/// Maximum time for which the leader pauses writes during a planned switch, in milliseconds. After it, the
+/// switch is abandoned.
 pub const SWITCH_TIMEOUT_MS: u64 = 5000;
 
-/// How long an unplanned promotion waits for fresh heartbeats from its own site. Past it the request lapses.
+/// How long an unplanned promotion waits for fresh heartbeats from the members of its own site, in
+/// milliseconds. After it, the request expires.
 pub const TAKE_OVER_MS: u64 = 4 * HEARTBEAT_MS;
 
-/// Positions of the leader that a lagging member remembers. Past it every second one is dropped.
+/// Maximum number of samples of the leader's position that a lagging member keeps to compute its lag. When it
+/// is reached, every second sample is dropped.
 pub const LAG_SAMPLES: usize = 1024;
 
-/// A link with a bandwidth limit sends what is due in this time at once. Timers are no finer than a millisecond.
+/// The burst size of a link with a bandwidth limit, expressed as milliseconds' worth of that bandwidth. Data
+/// has to be sent in bursts, because timers have a resolution of only one millisecond.
 pub const BANDWIDTH_BURST_MS: u64 = 20;

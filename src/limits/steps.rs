@@ -1,21 +1,24 @@
-//! How long a step of the core, the disk thread or a quorum link may take.
+//! Limits on the duration of one step of the core, the disk thread or a quorum link.
 //!
 //! # Invariants
 //!
-//! * No step takes longer than 10 ms, whatever clients hold or ask for; a sync is the disk's time.
+//! * No step takes longer than 10 ms, regardless of what clients store or request. Time spent waiting for a
+//!   disk sync does not count.
 
-/// How long the core loop handles messages before it hands on what came of them, ms: pings, proposals,
-/// acknowledgements and replies leave in between. A small part of a step's 10 ms, since the last message may take several.
+/// How long the core loop processes messages before it flushes its output (pings, proposals, acknowledgements
+/// and replies), in milliseconds. It is well below the 10 ms allowed for a step, because the last message may
+/// itself take several milliseconds.
 pub const CORE_BUDGET_MS: u64 = 2;
 
-/// Connections that the core wakes between two looks at its budget.
+/// Number of connections that the core wakes between two checks of its time budget.
 pub const WOKEN_AT_ONCE: usize = 64;
 
-/// Connections that are ended on the thread that ends them all, a microsecond each.
+/// Maximum number of connections that the calling thread closes itself when all connections have to be
+/// closed. Each takes about a microsecond. If there are more, a separate thread closes them.
 pub const KILLED_BY_CALLER: usize = 1024;
 
-/// A step that takes longer is named in the log, ms: ten times what is allowed.
+/// Duration beyond which a step is logged as slow, in milliseconds. It is ten times the allowed duration.
 pub const STEP_WARNING_MS: u64 = 100;
 
-/// A kind of step is named in the log once in this time, ms.
+/// Minimum interval between two warnings about slow steps of the same kind, in milliseconds.
 pub const STEP_WARNING_EVERY_MS: u64 = 10_000;

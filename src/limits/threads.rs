@@ -1,107 +1,129 @@
-//! Bounds of the server's threads: core, log, snapshots, words.
+//! Limits and intervals for the server's threads (core, disk, snapshot and admin commands), for shutdown, and
+//! for the service manager.
 //!
 //! # Invariants
 //!
-//! * A queue or a batch between two threads is bounded.
+//! * Every queue and batch between two threads is bounded.
 
-/// Longest sleep of the core thread, ms: it looks at sessions and expiries at least so often.
+/// Maximum time for which the core thread sleeps, in milliseconds. It therefore checks sessions and expiry at
+/// least this often.
 pub const CORE_TICK_MS: u64 = 1000;
 
-/// Most packets of another member whose work the thread that read them does by itself, if nobody is at it: a lone
-/// write waits for no thread that has to wake up, a crowd is worked through beside the reading.
+/// Maximum number of packets from another member that the reading thread processes itself if the core is
+/// idle. A single write then does not have to wait for another thread to wake up. Larger batches go to the
+/// core thread, so that reading continues while they are processed.
 pub const SUBMITTED_PACKETS: usize = 8;
 
-/// Most transactions that the core of a standalone server writes by itself: as many as are under way by default
-/// (`globalOutstandingLimit`). What comes while the core waits for the disk is one batch, and nothing is handed from
-/// thread to thread.
+/// Maximum number of transactions that the core thread of a standalone server writes to the log itself.
+/// Larger batches go to the disk thread.
+///
+/// The value is the default of `globalOutstandingLimit`. Normally, therefore, all requests that arrive while
+/// the core waits for the disk form one batch, and no handover between threads is needed.
 pub const WRITTEN_BY_CORE: usize = 1000;
 
-/// Most connections whose answers the core thread sends by itself after a batch: few synchronous
-/// writers are spared a thread switch each, a crowd is written to by the threads of the runtime.
+/// Maximum number of connections to which the core thread writes replies itself after a batch. This saves a
+/// thread switch for each of a few synchronous clients. If more connections have replies, the network threads
+/// write them.
 pub const SENT_BY_CORE: usize = 4;
 
-/// Records of admitted changes whose memory is kept for the next ones when nothing is under way: what a
-/// pipeline of clients needs, not what the end of a session with a million ephemerals did.
+/// Maximum capacity, in entries, that the buffers for admitted changes keep once they are empty. Larger
+/// buffers are freed. The value covers normal pipelined load, but not a spike such as the close of a session
+/// with a million ephemerals.
 pub const CHANGES_KEPT: usize = 4096;
 
-/// Transactions of multis whose lists of parts, and parts of one list, that are kept for the next ones.
+/// Maximum number of operation lists of multis that are pooled for reuse, and also the maximum capacity of a
+/// pooled list. Other lists are freed.
 pub const PARTS_KEPT: usize = 64;
 
-/// Paths of transactions that are over, whose memory is kept for the next ones: as many as a full pipeline of
-/// clients has under way.
+/// Maximum number of path buffers from finished transactions that are pooled for reuse. Further ones are
+/// freed. The value matches the number of requests in flight under full pipelined load.
 pub const PATHS_KEPT: usize = 4096;
 
-/// Longest memory of a path that is kept, bytes: 1 MiB in all.
+/// Maximum capacity of a pooled path buffer, in bytes. Larger buffers are freed. This limits the pool to 1
+/// MiB.
 pub const PATH_KEPT: usize = 256;
 
-/// Requests on their way to the core, and entries on their way to the log, share pieces of memory of
-/// this size; what is larger than a quarter of it has one of its own.
+/// Size of the shared blocks from which requests for the core and entries for the log are allocated, in
+/// bytes. Anything larger than a quarter of a block gets its own allocation.
 pub const ARENA_BYTES: usize = 64 << 10;
 
-/// After so long without work the log's durable marks are made exact and its room is
-/// looked at, ms.
+/// Idle time after which the disk thread brings the log's durable marks up to date and checks the free disk
+/// space, in milliseconds.
 pub const LOG_IDLE_MS: u64 = 1000;
 
-/// Bytes of znodes that a snapshot encodes while it holds the tree for reading: bounds
-/// how long an apply waits for it (a fraction of a millisecond).
+/// Bytes of znodes that a snapshot encodes each time it holds the tree's read lock. This limits how long a
+/// write has to wait for the lock to a fraction of a millisecond.
 pub const SNAPSHOT_STEP: usize = 128 << 10;
 
-/// Bytes a second that a snapshot writes at most: leaves the disk to the log.
+/// Maximum rate at which a snapshot is written, in bytes per second. It leaves disk bandwidth for the
+/// transaction log.
 pub const SNAPSHOT_BYTES_PER_SECOND: u64 = 64 << 20;
 
-/// How long one step of a snapshot waits for a sync of the log or for a core that is behind, ms; then it goes on
-/// anyway, so that writes cannot starve it.
+/// Maximum time for which a snapshot pauses before each step while the log is syncing or the core has a
+/// backlog, in milliseconds. It then continues anyway, so that writes cannot starve it.
 pub const SNAPSHOT_YIELD_MS: u64 = 20;
 
-/// Threads that answer four-letter words; further words wait.
+/// Number of threads for blocking work, such as four-letter words and HTTP responses. When all are busy,
+/// further work waits.
 pub const BLOCKING_THREADS: usize = 8;
 
-/// At SIGTERM: how long a leader tries to hand its leadership over, ms. It takes two round trips
-/// and a sync where all is well.
+/// How long a leader tries to transfer its leadership after SIGTERM, in milliseconds. It then shuts down
+/// anyway. A transfer normally takes two round trips and one sync.
 pub const HAND_OVER_MS: u64 = 1500;
 
-/// At SIGTERM: how long requests under way may take to end, ms.
+/// How long the server waits for requests in flight to finish after SIGTERM, in milliseconds. It then closes
+/// all connections.
 pub const FINISH_MS: u64 = 4000;
 
-/// Then: how long connections may take to send their last replies, ms.
+/// How long each final stage of a shutdown may take, in milliseconds, such as sending the last replies or
+/// stopping the disk thread. The shutdown then continues with the next stage.
 pub const FLUSH_MS: u64 = 1500;
 
-/// A stopping member with fewer connections closes them all at once: the other members do not notice so few.
+/// Minimum number of client connections for which a stopping member closes them gradually. With fewer, it
+/// closes them all at once, because the other members can easily absorb that many reconnects.
 pub const DRAIN_MIN_CONNECTIONS: usize = 32;
 
-/// Time between two connections that a stopping member closes, unless `shutdownDrainMs` demands less, ms. The other members
-/// need a fraction of it for a TLS handshake and a Kerberos authentication.
+/// Interval at which a stopping member closes client connections, in milliseconds. It is shortened if needed
+/// to finish within `shutdownDrainMs`. The other members need only a fraction of this time for a TLS
+/// handshake and a Kerberos authentication.
 pub const DRAIN_INTERVAL_MS: u64 = 2;
 
-/// How long a stopping member waits for a connection to have no request in flight, ms. A client that pipelines may never
-/// get there.
+/// How long a stopping member waits for a connection to have no requests in flight before closing it anyway,
+/// in milliseconds. A client that pipelines its requests may never become idle.
 pub const DRAIN_BUSY_MS: u64 = 250;
 
-/// How often a stopping member looks for connections to close, ms.
+/// Interval at which a stopping member checks for connections that are due to be closed, in milliseconds.
 pub const DRAIN_STEP_MS: u64 = 2;
 
-/// The largest `shutdownDrainMs`. Together with [`LAST_RESORT_MS`] it stays below the 15 s for which `zkServer.sh stop`
-/// waits, and below the units' `TimeoutStopSec`.
+/// Maximum value of `shutdownDrainMs`. Added to [`SHUTDOWN_DEADLINE_MS`], it stays below the 15 seconds for
+/// which `zkServer.sh stop` waits, and below the `TimeoutStopSec` of the systemd units.
 pub const DRAIN_MAX_MS: u64 = 5000;
 
-/// The process has ended this long after SIGTERM whatever hangs, ms. A member that drains has `shutdownDrainMs` more.
+/// Time after SIGTERM at which the process exits even if part of the shutdown hangs, in milliseconds. A
+/// member that closes its connections gradually gets `shutdownDrainMs` in addition.
 pub const LAST_RESORT_MS: u64 = 9000;
 
-/// A service manager's watchdog is fed this many times in its time: two may be late.
+/// Number of keep-alives sent to the service manager's watchdog per watchdog timeout. With three, two may be
+/// late without triggering the watchdog.
 pub const WATCHDOG_FEEDS: u32 = 3;
 
-/// How often the status line of the service manager is looked at, ms.
+/// Interval at which the server checks whether the status line for the service manager has changed, in
+/// milliseconds.
 pub const STATUS_LOOK_MS: u64 = 1000;
 
-/// A status whose numbers alone have changed is told after so many looks: the manager has other work.
+/// Minimum number of status checks between two updates to the service manager when only the numbers in the
+/// status have changed. This avoids flooding the service manager. A change of role is reported immediately.
 pub const STATUS_PATIENCE: u32 = 10;
 
-/// How often a member that becomes ready with the quorum looks whether it serves, ms.
+/// Interval at which a member checks whether it is serving clients, in milliseconds, if it delays its
+/// readiness notification until it has a quorum.
 pub const READY_LOOK_MS: u64 = 50;
 
-/// How long a restore waits for requests that are under way, ms; past it nothing is changed, and it says so.
+/// How long a restore waits for requests in flight to finish, in milliseconds. After it, the restore fails
+/// without changing anything.
 pub const RESTORE_QUIET_MS: u64 = 30_000;
 
-/// By how many transactions the number of a restored state is beyond the present one, where the snapshot's own
-/// is not: those that may come while it is read. A counter holds four billion.
+/// How far a restored state's zxid is set ahead of the current zxid, if the snapshot's own zxid is not
+/// already higher. The margin covers transactions that are committed while the restore is being prepared. It
+/// is small compared to the four billion zxids of an epoch.
 pub const RESTORE_ZXIDS: i64 = 1_000_000;

@@ -1,36 +1,48 @@
-//! Watches and long answers: how much of them is done in one step.
+//! Limits on how much work is done in one step for watches and for long replies.
 
-/// Watches of closed connections that every removal takes out, 1.5 microseconds each: a connection with few is gone at
-/// once.
+/// Number of watches of closed connections that are freed each time a watch or a connection is removed. Each
+/// takes about 1.5 microseconds. A connection with only a few watches is therefore freed as soon as it
+/// closes.
 pub const WATCHES_SWEPT_PER_REMOVAL: usize = 8;
 
-/// The same for every new watch: memory comes back faster than clients take it. A setWatches adds thousands in one step.
+/// Number of watches of closed connections that are freed each time a watch is added. Freeing more than one
+/// ensures that memory is reclaimed faster than clients use it. The value is small because one `setWatches`
+/// request adds thousands of watches in one step.
 pub const WATCHES_SWEPT_PER_ADD: usize = 2;
 
-/// Watches of closed connections that are taken out under one hold of the table: about 1.5 ms.
+/// Maximum number of watches of closed connections that are freed before the lock on the watch tables is
+/// released. This takes about 1.5 ms.
 pub const WATCHES_SWEPT_AT_ONCE: usize = 1024;
 
-/// Watches that a listing copies out under one hold of the table: about 1 ms.
+/// Number of watches that a listing copies before it releases the lock on the watch tables. This takes about
+/// 1 ms.
 pub const WATCHES_LISTED_AT_ONCE: usize = 4096;
 
-/// Notifications that one step queues for one transaction: about 2 ms.
+/// Maximum number of notifications that one step queues for one transaction, which takes about 2 ms. The rest
+/// is queued in later steps.
 pub const EVENTS_AT_ONCE: usize = 4096;
 
-/// Names of children in one piece of a long listing: what creating or deleting a child makes anew, 15 KiB.
+/// Number of child names in one cached piece of a long listing, typically 15 KiB. Creating or deleting a
+/// child causes the affected pieces to be encoded again.
 pub const NAMES_IN_A_PIECE: usize = 1024;
 
-/// Pieces that are made under one hold of the tree: about 0.3 ms.
+/// Number of pieces of a long listing that are encoded before the tree's lock is released. This takes about
+/// 0.3 ms.
 pub const PIECES_AT_ONCE: usize = 4;
 
-/// Parents with more children are listed in shared pieces; the names of fewer are copied into the answer.
+/// Maximum number of children whose names are copied directly into a reply. Larger listings are assembled
+/// from cached pieces that all readers share.
 pub const CHILDREN_COPIED: usize = 4096;
 
-/// Bytes of a long answer that a connection has in a buffer of its own, the rest is shared. Then others have their turn.
+/// Maximum bytes of a long reply that a connection copies into its own buffer at a time; the rest stays in
+/// shared memory. Other connections get their turn after each such chunk.
 pub const OUTGOING_PORTION: usize = 64 << 10;
 
-/// Paths of a setWatches that are looked at under one hold of the tree: about 0.5 ms.
+/// Maximum number of paths of a `setWatches` request that are processed before the tree's lock is released.
+/// This takes about 0.5 ms.
 pub const WATCHES_SET_AT_ONCE: usize = 1024;
 
-/// Memory of the events that are kept for a reconnecting client until it has authenticated: about 5,000 events with
-/// usual paths and ACLs. Further events are dropped, as ZooKeeper drops all of them.
+/// Maximum memory for the events that are withheld from a reconnecting client until it has authenticated, in
+/// bytes. This is about 5,000 events with typical paths and ACLs. Further events are dropped; ZooKeeper drops
+/// all of them.
 pub const WITHHELD_EVENTS_BYTES: usize = 1 << 20;

@@ -1,34 +1,39 @@
-//! The table of ACL lists (`ReferenceCountedACLCache`).
+//! The reference-counted table of distinct ACLs (ZooKeeper's `ReferenceCountedACLCache`).
 //!
-//! Most nodes share a few lists, so a node keeps a slot number. The ids that snapshots
-//! carry are Java's: counted up from 1, never reused, -1 for the open list that only
-//! the first nodes of a tree have.
+//! Most nodes share one of a few ACLs, so a node stores only the number of a *slot* in this table. Slots are
+//! internal and are reused. Each ACL also has an *ID*, which is what snapshots contain. IDs are assigned as
+//! in ZooKeeper: they count up from 1 and are never reused. The ID -1 means the open ACL of the built-in
+//! nodes.
+//!
+//! Neither adding an ACL nor starting a snapshot has to visit every entry: the indexes grow one shard at a
+//! time, and snapshots share [`AclSlots`] through copy-on-write.
 //!
 //! # Invariants
 //!
-//! * An entry's uses are the nodes that have its slot; the last one gone, the entry goes.
-//! * Slot 0 is the open list with id -1 and stays.
-//! * Lists are equal only in the same order, as in Java.
-//! * `open_uses` is the sum of the uses of all lists that let anybody change something.
-//! * Neither a new list nor a snapshot goes through all lists: indexes grow shard by shard, and [`AclSlots`] is shared.
+//! * An entry's reference count is the number of nodes that use its slot. The entry is removed when the count
+//!   drops to zero.
+//! * Slot 0 is the open ACL with ID -1, and is never removed.
+//! * Two ACLs are equal only if their entries are in the same order, as in ZooKeeper.
+//! * `world_writable_refs` is the sum of the reference counts of all world-writable ACLs.
 
 use super::chunked::Chunked;
 use super::index::Index;
 use crate::types::{Acl, perms};
 use std::sync::Arc;
 
-/// A shared ACL list.
+/// A shared, immutable ACL.
 pub type AclList = Arc<[Acl]>;
 
-/// Id of the open list, `world:anyone` with all permissions, that stands in no table.
+/// ID of the built-in open ACL (`world:anyone` with all permissions). A snapshot's ACL table has no entry for
+/// it.
 pub const OPEN_ACL_ID: i64 = -1;
-/// Slot of the open list.
+/// Slot of the built-in open ACL.
 pub(super) const OPEN_SLOT: u32 = 0;
 
-/// Slots that are copied when one of them changes during a snapshot.
+/// Number of slots per chunk. Changing a slot while a snapshot is in progress copies the whole chunk.
 const CHUNK: usize = 128;
 
-/// Id and list of each slot. A clone shares the chunks until they change.
+/// The ID and ACL stored in each slot. Cloning is cheap, because the chunks are copy-on-write.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AclSlots(Vec<Arc<[Option<Entry>; CHUNK]>>);
 
@@ -56,19 +61,21 @@ impl AclSlots {
         self.get(slot).map_or(OPEN_ACL_ID, |e| e.id)
     }
 
-    /// Every stored list with its id, by slot.
+    /// Returns every stored ACL with its ID, in slot order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (i64, &AclList)> {
         self.0.iter().flat_map(|chunk| chunk.iter().flatten()).map(|e| (e.id, &e.list))
     }
 }
 
+/// The reference count of one slot.
 #[derive(Debug, Default)]
 struct Uses {
     nodes: u64,
-    /// Does the list let anybody change something?
+    /// Whether the ACL in this slot is world-writable.
     open: bool,
 }
 
+/// Returns whether the ACL grants `world:anyone` any permission other than READ.
 fn is_open(list: &[Acl]) -> bool {
     let changes = perms::ALL & !perms::READ;
     list.iter().any(|acl| acl.id.scheme == "world" && acl.id.id == "anyone" && acl.perms & changes != 0)
@@ -81,10 +88,12 @@ pub(super) struct AclTable {
     free: Vec<u32>,
     by_list: Index,
     by_id: Index,
-    /// The highest id given so far.
+    /// The highest ID assigned so far.
     last_id: i64,
-    /// The slot that was interned last: creates come in runs with the same list.
+    /// The most recently interned slot. It is checked before the index, because consecutive creates usually
+    /// have the same ACL.
     recent: u32,
+    /// The built-in open ACL, which is not stored in `slots`.
     open: AclList,
     open_uses: u64,
 }
@@ -106,18 +115,19 @@ impl AclTable {
         }
     }
 
-    /// The list in a slot.
+    /// Returns the ACL stored in `slot`.
     #[inline]
     pub(super) fn list(&self, slot: u32) -> &AclList {
         self.slots.get(slot).map_or(&self.open, |e| &e.list)
     }
 
-    /// The id of a slot.
+    /// Returns the ID of the ACL stored in `slot`.
     pub(super) fn id(&self, slot: u32) -> i64 {
         self.slots.id(slot)
     }
 
-    /// The slot of a list, one use more. A new list gets the next id.
+    /// Returns the slot of `list` and increments its reference count. An ACL that is not in the table yet is
+    /// added with the next ID.
     pub(super) fn intern(&mut self, list: &[Acl]) -> u32 {
         let slot = match self.slot_of(list) {
             Some(slot) => slot,
@@ -144,7 +154,8 @@ impl AclTable {
         let slot = self.free.pop().unwrap_or_else(|| self.uses.push(Uses::default()));
         self.uses[slot] = Uses { nodes: 0, open: is_open(&list) };
         let hash = self.by_list.hash_of(&*list);
-        // Two ids may have equal lists in a snapshot: the list leads to the later one.
+        // A snapshot may contain the same ACL under two IDs. A lookup by ACL then finds the one that was
+        // added last.
         if let Some(earlier) = self.by_list.find(hash, |other| *self.list(other) == list) {
             self.by_list.remove(hash, earlier);
         }
@@ -154,14 +165,14 @@ impl AclTable {
         slot
     }
 
-    /// One use more.
+    /// Increments the reference count of `slot`.
     pub(super) fn hold(&mut self, slot: u32) {
         let uses = &mut self.uses[slot];
         uses.nodes += 1;
         self.open_uses += u64::from(uses.open);
     }
 
-    /// One use less; the last one removes the entry.
+    /// Decrements the reference count of `slot`, and removes the entry when the count reaches zero.
     pub(super) fn release(&mut self, slot: u32) {
         let uses = &mut self.uses[slot];
         self.open_uses -= u64::from(uses.open && uses.nodes > 0);
@@ -180,8 +191,8 @@ impl AclTable {
         self.free.push(slot);
     }
 
-    /// Takes a list with its id from a snapshot, unused so far. The id -1 is not stored
-    /// in snapshots and is left alone.
+    /// Adds an ACL from a snapshot under its original ID, with a reference count of zero. The ID -1 is
+    /// ignored, because it is reserved for the built-in open ACL.
     pub(super) fn load(&mut self, id: i64, list: Vec<Acl>) {
         if id == OPEN_ACL_ID {
             return;
@@ -193,14 +204,15 @@ impl AclTable {
         self.add(id, Arc::from(list));
     }
 
-    /// The slot of an id of a snapshot, one use more; `None` when the table lacks it.
+    /// Returns the slot for an ACL ID read from a snapshot and increments its reference count. Returns `None`
+    /// if the table has no such ID.
     pub(super) fn hold_id(&mut self, id: i64) -> Option<u32> {
         let slot = if id == OPEN_ACL_ID { OPEN_SLOT } else { self.slot_of_id(id)? };
         self.hold(slot);
         Some(slot)
     }
 
-    /// Removes what no node uses.
+    /// Removes the ACLs that no node uses.
     pub(super) fn purge_unused(&mut self) {
         for slot in 1..self.uses.len() {
             if self.uses[slot].nodes == 0 {
@@ -209,12 +221,12 @@ impl AclTable {
         }
     }
 
-    /// Nodes whose list lets anybody change something.
+    /// Returns the number of nodes with a world-writable ACL.
     pub(super) fn open_uses(&self) -> u64 {
         self.open_uses
     }
 
-    /// [`AclTable::open_uses`] counted anew.
+    /// Computes [`AclTable::world_writable_refs`] from scratch by scanning every slot.
     pub(super) fn count_open_uses(&self) -> u64 {
         (0..self.uses.len()).map(|slot| &self.uses[slot]).filter(|u| u.open).map(|u| u.nodes).sum()
     }
@@ -223,7 +235,8 @@ impl AclTable {
         &self.slots
     }
 
-    /// Lists in the table, the open one not counted (`aclCacheSize`).
+    /// Returns the number of ACLs in the table, not counting the built-in open ACL (ZooKeeper's
+    /// `aclCacheSize`).
     pub(super) fn len(&self) -> usize {
         self.uses.len() as usize - 1 - self.free.len()
     }
@@ -231,7 +244,7 @@ impl AclTable {
 
 #[cfg(test)]
 impl AclTable {
-    /// Uses by slot, where there are any.
+    /// Returns the reference counts that are not zero, by slot.
     pub(super) fn uses(&self) -> std::collections::BTreeMap<u32, u64> {
         (0..self.uses.len()).map(|slot| (slot, self.uses[slot].nodes)).filter(|(_, uses)| *uses > 0).collect()
     }
@@ -274,7 +287,7 @@ mod tests {
         t.release(OPEN_SLOT);
         assert_eq!((t.open_uses(), t.count_open_uses()), (1, 1));
         t.load(t.id(all), list(perms::WRITE));
-        assert_eq!((t.open_uses(), t.count_open_uses()), (0, 0), "another list has its id");
+        assert_eq!((t.open_uses(), t.count_open_uses()), (0, 0), "loading another ACL under the same ID resets the count");
     }
 
     #[test]

@@ -1,12 +1,17 @@
-//! Applying a transaction (`DataTree.processTxn`).
+//! Applies transactions to the tree (ZooKeeper's `DataTree.processTxn`).
+//!
+//! Most transactions are applied with a single call to [`Tree::apply`]. A large multi, or the close of a
+//! session with many ephemerals, can be applied in batches first, so that the caller can do other work in
+//! between. A final call to [`Tree::apply`] then completes the transaction.
 //!
 //! # Invariants
 //!
-//! * A transaction that was committed never fails the server: what cannot be done is
-//!   answered by a code and changes nothing more than Java changes.
-//! * A multi is applied whole or, when it carries an error, not at all.
-//! * The last zxid moves when the whole transaction is in.
-//! * Between the portions of a multi or a close the tree is not whole ([`Tree::is_whole`]): no other transaction and no snapshot begins.
+//! * A committed transaction never makes the server fail. An operation that cannot be carried out returns an
+//!   error code, and has no side effects other than those it has in ZooKeeper.
+//! * A multi is applied completely, or not at all if one of its operations is an error.
+//! * The last zxid advances only when the whole transaction has been applied.
+//! * While a transaction is partly applied (see [`Tree::is_at_txn_boundary`]), no other transaction and no
+//!   snapshot may start.
 
 use super::edit::NewNode;
 use super::{AclList, Tree};
@@ -19,14 +24,14 @@ use crate::types::{Owner, Stat, Zxid};
 use std::borrow::Cow;
 use std::ops::Range;
 
-/// What came of a transaction (`ProcessTxnResult`).
+/// The result of applying a transaction (ZooKeeper's `ProcessTxnResult`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Applied {
-    /// Success, or why not.
+    /// `Code::Ok`, or the reason why the transaction failed.
     pub code: Code,
-    /// The stat that goes into the reply, for the kinds that have one.
+    /// The stat to include in the reply, for operations whose reply has one.
     pub stat: Option<Stat>,
-    /// For a multi: each part's kind (-1 for the parts of a failed one) and result.
+    /// For a multi, the opcode and result of each operation. If the multi failed, every opcode is -1.
     pub parts: Vec<(i32, Applied)>,
 }
 
@@ -43,77 +48,81 @@ impl Applied {
     }
 }
 
-/// How far a multi is applied.
+/// Progress of a partly applied multi.
 #[derive(Debug)]
 pub(super) struct MultiProgress {
     zxid: Zxid,
-    /// Parts that had their turn.
+    /// Number of operations processed so far.
     done: usize,
+    /// Whether any operation of the multi is an error. If so, none is applied.
     failed: bool,
+    /// Whether the first error has been processed.
     after_error: bool,
     results: Applied,
 }
 
-/// How far the close of a session is applied.
+/// Progress of a partly applied session close.
 #[derive(Debug)]
 pub(super) struct CloseProgress {
     zxid: Zxid,
-    /// How many of the paths that the transaction lists are deleted.
+    /// Number of the paths listed in the transaction that have been processed.
     listed: usize,
 }
 
-/// What one call of [`Tree::apply_close_portion`] did.
+/// The result of one call to [`Tree::apply_close_batch`].
 #[derive(Debug)]
 pub struct ClosePortion<'t> {
-    /// The listed paths that it processed.
+    /// The paths from the transaction's list that this batch processed.
     pub listed: &'t [String],
-    /// The sum of [`delete_cost`] over all paths that it processed, listed or not.
+    /// The sum of [`delete_cost`] over all paths that this batch processed, including those that the
+    /// transaction does not list.
     pub cost: usize,
     /// Whether the session has no ephemerals left.
     pub is_last: bool,
 }
 
-/// The units of work of deleting an ephemeral with its session. No request bounds the total length of these paths.
+/// Returns the cost, in work units, of deleting one ephemeral node when its session closes. Long paths cost
+/// more, because no request size limits the total length of a session's ephemeral paths.
 pub fn delete_cost(path: &str) -> usize {
     1 + path.len() / BYTES_A_UNIT
 }
 
-/// One change that watches may want to know of.
+/// A change to a znode that may trigger watches.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Change<'t> {
-    /// What happened. A deletion is one change: it concerns data and child watches.
+    /// The type of event. A deletion is a single change, although it triggers both data and child watches.
     pub kind: EventKind,
-    /// To which node.
+    /// The path of the affected node.
     pub path: Cow<'t, str>,
-    /// The ACL that decides who may hear of it.
+    /// The ACL that determines which clients may be notified.
     pub acl: AclList,
-    /// The transaction's zxid.
+    /// The zxid of the transaction that made the change.
     pub zxid: Zxid,
 }
 
 impl Change<'_> {
-    /// A copy that outlives the transaction.
+    /// Returns a copy that does not borrow from the transaction.
     pub fn to_static(&self) -> Change<'static> {
         let path = Cow::Owned(self.path.to_string());
         Change { kind: self.kind, path, acl: self.acl.clone(), zxid: self.zxid }
     }
 }
 
-/// Changes in the order in which watches fire.
+/// Collects the changes that a transaction makes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Changes<'t> {
-    /// In this order.
+    /// The changes, in the order in which they must trigger watches.
     pub all: Vec<Change<'t>>,
     unheard: bool,
 }
 
 impl<'t> Changes<'t> {
-    /// Nobody wants to know: none are collected.
+    /// Creates a collector that discards all changes, for callers that have no watches to trigger.
     pub fn unheard() -> Changes<'t> {
         Changes { all: Vec::new(), unheard: true }
     }
 
-    /// Does somebody want to know?
+    /// Returns whether changes are being recorded.
     pub(super) fn heard(&self) -> bool {
         !self.unheard
     }
@@ -126,8 +135,11 @@ impl<'t> Changes<'t> {
 }
 
 impl Tree {
-    /// Applies a transaction, or what portions have left of it, and appends what changed to `changes`.
+    /// Applies a transaction and appends the resulting changes to `changes`. If batches of this transaction
+    /// have already been applied, this applies the remainder and completes it.
     pub fn apply<'t>(&mut self, h: &TxnHeader, txn: &'t Txn, changes: &mut Changes<'t>) -> Applied {
+        // Spread the cleanup of finished snapshots over many transactions, so that no single write pays for
+        // all of it.
         self.free_rests();
         let applied = match txn {
             Txn::Multi(parts) => self.apply_parts(h, parts, usize::MAX, changes).results,
@@ -148,8 +160,8 @@ impl Tree {
         applied
     }
 
-    /// Applies up to `most` parts of a multi: which ones, and their results. Behind the last portion [`Tree::apply`]
-    /// ends the transaction.
+    /// Applies the next batch of at most `most` operations of a multi, and returns their index range and
+    /// their results. After the last batch, the caller must complete the transaction with [`Tree::apply`].
     pub fn apply_portion<'t>(
         &mut self,
         h: &TxnHeader,
@@ -163,8 +175,9 @@ impl Tree {
         (first..multi.done, &multi.results.parts[first..])
     }
 
-    /// Deletes ephemerals of the closing session until their cost reaches `most`: first those that the transaction
-    /// lists, then the others. After the last portion, [`Tree::apply`] ends the transaction.
+    /// Deletes ephemeral nodes of a closing session until their total cost reaches `most`. The paths listed
+    /// in the transaction are deleted first, followed by any other ephemerals of the session. After the last
+    /// batch, the caller must complete the transaction with [`Tree::apply`].
     pub fn apply_close_portion<'t>(
         &mut self,
         h: &TxnHeader,
@@ -189,6 +202,8 @@ impl Tree {
             cost += delete_cost(&path);
             let is_listed = matches!(path, Cow::Borrowed(_));
             let deleted = self.delete(path, h.zxid, changes);
+            // A listed path may no longer exist. Any other path came from the tree itself, and if deleting it
+            // failed, it would be selected again forever.
             assert!(is_listed || deleted.is_ok(), "an ephemeral cannot be found by its own path");
         }
         let is_last = progress.listed == listed.len() && self.ephemerals_of(h.client_id) == 0;
@@ -197,13 +212,15 @@ impl Tree {
         ClosePortion { listed, cost, is_last }
     }
 
-    /// Whether the tree is exactly the state after [`Tree::last_zxid`], without a part of the next transaction.
+    /// Returns whether the tree is exactly the state after [`Tree::last_zxid`], with no later transaction
+    /// partly applied.
     #[inline]
     pub fn is_whole(&self) -> bool {
         self.multi.is_none() && self.close.is_none()
     }
 
-    /// What came of a transaction is told: the memory of a multi's results serves the next one.
+    /// Takes a result that the caller no longer needs, so that its allocation can be reused for the next
+    /// multi.
     pub fn take_back(&mut self, applied: Applied) {
         let mut parts = applied.parts;
         if parts.capacity() <= PARTS_KEPT && parts.capacity() > self.spare_parts.capacity() {
@@ -217,7 +234,7 @@ impl Tree {
             Txn::Create(c) => {
                 let owner = if c.ephemeral { h.client_id } else { 0 };
                 let applied = self.apply_create(h, c, owner, changes);
-                // The oldest create replies with the path alone.
+                // The reply to the original `create` opcode contains only the path, not the stat.
                 if k == kind::CREATE { Applied::code(applied.code) } else { applied }
             }
             Txn::CreateTtl(c, ttl) => self.apply_create(h, c, Owner::encode_ttl(*ttl), changes),
@@ -287,12 +304,15 @@ impl Tree {
                     multi.after_error = true;
                     (kind::ERROR, Applied::code(error_code(*err)))
                 }
+                // As in ZooKeeper, the operations before the failed one report `Ok` and those after it report
+                // `RuntimeInconsistency`. None of them is applied.
                 _ if multi.failed => {
                     let code = if multi.after_error { Code::RuntimeInconsistency } else { Code::Ok };
                     (kind::ERROR, Applied::code(code))
                 }
                 txn if in_multi(part.kind) => (part.kind, self.apply_one(h, part.kind, txn, changes)),
-                // No leader makes such a part; Java stops here too.
+                // No leader puts any other operation into a multi. ZooKeeper also stops processing the multi
+                // at this point.
                 _ => {
                     multi.done = parts.len();
                     break;
@@ -307,7 +327,7 @@ impl Tree {
     }
 }
 
-/// May a transaction of this kind be part of a multi?
+/// Returns whether a multi may contain an operation with opcode `k`.
 fn in_multi(k: i32) -> bool {
     matches!(
         k,
@@ -322,7 +342,8 @@ fn in_multi(k: i32) -> bool {
     )
 }
 
-/// The code of an error transaction; numbers that 3.9 does not know are an unspecific error.
+/// Converts the number in an error transaction to a code. Numbers that ZooKeeper 3.9 does not define become
+/// `SystemError`.
 fn error_code(number: i32) -> Code {
     Code::from_number(number).unwrap_or(Code::SystemError)
 }

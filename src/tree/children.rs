@@ -1,12 +1,16 @@
-//! Names of the children of large parents as answers have them: encoded once, shared by all who list them.
+//! A cache of encoded child names for parents with many children, shared by all clients that are listing
+//! them.
 //!
-//! A listing is made in steps, each under a hold of the tree of its own. What changes between two steps makes the
-//! pieces that it touches anew: when the last step ends, all pieces are of that moment.
+//! The parent's child list is divided into *pieces* of `NAMES_PER_PIECE` names. A reader encodes a few pieces
+//! each time it acquires the tree's read lock, so that writes can proceed in between. A write that adds or
+//! removes a child invalidates the pieces it affects, and those are encoded again. Once no piece is missing,
+//! the pieces form a consistent listing as of that moment.
 //!
 //! # Invariants
 //!
-//! * A piece has the names at its positions in the parent's list. Whatever changes a position says so.
-//! * Nothing is kept of a parent that nobody lists.
+//! * A cached piece contains exactly the names at its positions in the parent's child list. Code that changes
+//!   a position must call [`ChildNameCache::invalidate`].
+//! * The pieces of a parent are freed as soon as no reader holds its [`ChildNames`].
 
 use crate::jute::Writer;
 use crate::limits::NAMES_IN_A_PIECE;
@@ -15,19 +19,22 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-/// Names of one parent's children, as far as they are made. Whoever waits for the rest holds it.
+/// The encoded child names of one parent, possibly still incomplete. Each reader that is listing the parent
+/// keeps this alive.
 #[derive(Debug, Default)]
 pub struct ChildNames(Mutex<Pieces>);
 
 #[derive(Debug, Default)]
 struct Pieces {
+    /// `None` marks a piece that has not been encoded yet or has been invalidated.
     list: Vec<Option<Bytes>>,
-    /// Pieces made since the listing was complete last.
+    /// Number of pieces encoded since the listing was last complete.
     made: usize,
 }
 
 impl ChildNames {
-    /// Makes up to `limit` missing pieces; all of them, if none is missing then.
+    /// Encodes missing pieces, normally at most `limit` of them. Returns all pieces if the listing is then
+    /// complete, and `None` otherwise.
     pub(super) fn make(
         &self,
         children: &[u32],
@@ -37,7 +44,9 @@ impl ChildNames {
         let mut pieces = self.0.lock();
         let Pieces { list, made } = &mut *pieces;
         list.resize(children.len().div_ceil(NAMES_IN_A_PIECE), None);
-        // Twice as many for each time that the whole was made: it ends however fast children come and go.
+        // Writes could invalidate pieces as fast as they are encoded. To guarantee that the listing
+        // completes, double the limit each time a full listing's worth of pieces has been encoded without
+        // finishing.
         let doublings = (*made / list.len().max(1)).min(16);
         let mut left = limit.saturating_mul(1 << doublings);
         for (piece, children) in list.iter_mut().zip(children.chunks(NAMES_IN_A_PIECE)) {
@@ -51,7 +60,7 @@ impl ChildNames {
         Some(list.iter().flatten().cloned().collect())
     }
 
-    /// The child at a position is another one, or none any more.
+    /// Discards the piece that covers `position`, because the child at that position has changed.
     fn changed(&self, position: usize) {
         if let Some(piece) = self.0.lock().list.get_mut(position / NAMES_IN_A_PIECE) {
             *piece = None;
@@ -59,34 +68,36 @@ impl ChildNames {
     }
 }
 
+/// Encodes the names of `children` as consecutive jute strings, as they appear in a reply.
 pub(super) fn encode_names<'n>(children: &[u32], name: impl Fn(u32) -> &'n [u8]) -> Bytes {
     let mut out = Vec::with_capacity(children.iter().map(|child| name(*child).len() + 4).sum());
     let mut w = Writer::new(&mut out);
     for child in children {
-        // Names come from texts, so none is ever replaced by the default.
+        // Names are always valid UTF-8, so the default is never used.
         w.string(Some(std::str::from_utf8(name(*child)).unwrap_or_default()));
     }
     Bytes::from(out)
 }
 
-/// The names that somebody is listing, by the parent's number.
+/// The listings in progress, by the node ID of the parent.
 #[derive(Debug, Default)]
 pub(super) struct Listed(Mutex<HashMap<u32, Weak<ChildNames>>>);
 
 impl Listed {
-    /// Those of a parent, made by all of its readers together.
+    /// Returns the encoded names that all readers of `parent` share, creating an empty set if there is none.
     pub(super) fn of(&self, parent: u32) -> Arc<ChildNames> {
         let mut all = self.0.lock();
         if let Some(names) = all.get(&parent).and_then(Weak::upgrade) {
             return names;
         }
+        // Remove the entries of listings that have finished.
         all.retain(|_, names| names.strong_count() > 0);
         let names = Arc::<ChildNames>::default();
         all.insert(parent, Arc::downgrade(&names));
         names
     }
 
-    /// Something else is at a position of a parent's list, or nothing.
+    /// Records that a child was added, removed or replaced at `position` in the child list of `parent`.
     #[inline]
     pub(super) fn changed(&mut self, parent: u32, position: usize) {
         let all = self.0.get_mut();

@@ -1,15 +1,16 @@
-//! A vector that grows by whole chunks: no element ever moves, growing never copies.
+//! An append-only vector that allocates fixed-size chunks. Growing it never moves or copies existing
+//! elements, so a push is fast however large the vector is.
 //!
 //! # Invariants
 //!
-//! * Every chunk but the last is full; elements are only appended, their number only grows.
+//! * Every chunk except the last is full.
 
 use std::ops::{Index, IndexMut};
 
 const SHIFT: u32 = 10;
 const CHUNK: usize = 1 << SHIFT;
 
-/// Numbered elements.
+/// An append-only vector indexed by `u32`.
 #[derive(Debug)]
 pub(super) struct Chunked<T> {
     chunks: Vec<Vec<T>>,
@@ -20,7 +21,7 @@ impl<T> Chunked<T> {
         Chunked { chunks: Vec::new() }
     }
 
-    /// Appends; the element's number.
+    /// Appends an element and returns its index.
     pub(super) fn push(&mut self, element: T) -> u32 {
         let number = self.len();
         match self.chunks.last_mut() {
@@ -34,8 +35,8 @@ impl<T> Chunked<T> {
         number
     }
 
-    /// Elements so far. Numbers are `u32`: 4 billion elements of any kind do not fit
-    /// into the memory that they would need.
+    /// Returns the number of elements. A `u32` is enough, because a server runs out of memory long before it
+    /// holds 4 billion of them.
     pub(super) fn len(&self) -> u32 {
         match self.chunks.last() {
             None => 0,

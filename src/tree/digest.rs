@@ -1,30 +1,32 @@
-//! The digest of a znode, version 2 (`DigestCalculator`, `AdHash`).
+//! Computes znode digests in ZooKeeper's digest version 2 (`DigestCalculator`, `AdHash`).
 //!
-//! A node's digest is the CRC-32 of its path, its data and the sixty bytes of its
-//! stat. The tree's digest is the wrapping sum of those of its nodes, so one change
-//! costs two node digests, whatever the size of the tree.
+//! A node's digest is the CRC-32 of its path, its data and its 60-byte stat. The tree digest is the wrapping
+//! sum of all node digests. A change therefore only has to subtract the node's old digest and add its new
+//! one, however large the tree is.
 //!
-//! # Invariants
+//! Two special cases match ZooKeeper:
 //!
-//! * The root's path is the empty text here, under both of its names.
-//! * Nodes below `/zookeeper/` count nothing: their usage texts are made by each
-//!   server for itself.
+//! * The root is hashed with an empty path, even when it is addressed as `/`.
+//! * Nodes below `/zookeeper/` are excluded, because each server updates the quota usage there on its own,
+//!   without a transaction.
 
 use crate::types::StatPersisted;
 use crc32fast::Hasher;
 
-/// Bytes of a stat in the digest.
+/// Length of an encoded stat in the digest's input, in bytes.
 const STAT: usize = 60;
-/// Messages up to this length are put together and summed in one pass.
+/// Inputs up to this many bytes are copied into a stack buffer and checksummed in one pass.
 const ROOM: usize = 256;
-/// From this length on the hardware's wide multiplication is used.
+/// Minimum input length, in bytes, for which `crc32fast` uses its SIMD implementation.
 const WIDE: usize = 128;
-/// What the wide multiplication takes at a time: what is left over costs a step a byte.
+/// Block size of the SIMD implementation, in bytes. Input that does not fill a block is processed one byte at
+/// a time.
 const STEP: usize = 16;
-/// A sum that begins with this has a register of zeros, which leading zeros leave alone.
+/// The initial value that sets the CRC register to zero (`crc32fast` inverts it). Leading zero bytes do not
+/// change a register that is zero.
 const ZEROED: u32 = u32::MAX;
 
-/// The digest of a node. `/` counts as the empty path.
+/// Returns the digest of a node. The path `/` is hashed as the empty path.
 pub fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     let path = if path == "/" { "" } else { path };
     let (path, data, stat) = (path.as_bytes(), data.unwrap_or_default(), block(stat));
@@ -34,8 +36,10 @@ pub fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
         [path, data, &stat].into_iter().for_each(|part| crc.update(part));
         return crc.finalize();
     }
-    // Zeros in front make it a whole number of wide steps. They count nothing once the ones that
-    // CRC-32 begins with are in the first four bytes instead of in the register.
+    // Pad the input with leading zeros, so that all of it goes through the SIMD implementation. Standard
+    // CRC-32 starts with a register of all ones, for which the padding would change the result. Starting from
+    // a zero register and inverting the first four bytes of the real input gives the same checksum, and makes
+    // leading zeros irrelevant.
     let padded = len.next_multiple_of(STEP).max(WIDE);
     let mut room = [0u8; ROOM];
     let (message, _) = room.split_at_mut(padded);
@@ -49,8 +53,10 @@ pub fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     sum_from_zero(room.get(..padded).unwrap_or(&room))
 }
 
-/// The digest of a node whose stat alone has changed: CRC-32 is linear, so path and data, which are
-/// the same before and after, need not be looked at.
+/// Returns the new digest of a node whose stat has changed while its path and data have not.
+///
+/// CRC-32 is linear, so the new digest follows from the old one and the XOR of the two stats. The path and
+/// data do not have to be read again.
 pub fn moved(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 {
     let mut difference = [0u8; STAT.next_multiple_of(STEP)];
     let (_, bytes) = difference.split_at_mut(STAT.next_multiple_of(STEP) - STAT);
@@ -60,13 +66,15 @@ pub fn moved(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 
     digest ^ !sum_from_zero(&difference)
 }
 
+/// Computes a CRC-32 starting from a zero register instead of the usual all-ones register.
 fn sum_from_zero(message: &[u8]) -> u32 {
     let mut crc = Hasher::new_with_initial(ZEROED);
     crc.update(message);
     crc.finalize()
 }
 
-/// The stat's fields in the digest's own order: pzxid stands third, not last as on disk.
+/// Encodes a stat in the field order of the digest. Here pzxid is the third field, whereas in a snapshot it
+/// is the last.
 fn block(s: &StatPersisted) -> [u8; STAT] {
     let mut b = [0u8; STAT];
     b[0..8].copy_from_slice(&s.czxid.to_be_bytes());
@@ -81,7 +89,7 @@ fn block(s: &StatPersisted) -> [u8; STAT] {
     b
 }
 
-/// Is the node outside of the digest?
+/// Returns whether the node at `path` is excluded from the tree digest.
 pub fn excluded(path: &str) -> bool {
     path.starts_with("/zookeeper/")
 }

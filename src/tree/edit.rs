@@ -1,13 +1,17 @@
-//! The changes that transactions are made of: create, delete, set data, set ACL
-//! (`DataTree.createNode`, `deleteNode`, `setData`, `setACL`).
+//! The primitive operations that transactions consist of: create, delete, set data and set ACL (ZooKeeper's
+//! `DataTree.createNode`, `deleteNode`, `setData` and `setACL`).
+//!
+//! These operations also run when a log is replayed over a *fuzzy* snapshot, which ZooKeeper wrote while the
+//! tree was changing. Such a snapshot may already reflect the transaction being replayed, or later ones.
 //!
 //! # Invariants
 //!
-//! * Before an older node changes, every snapshot under way keeps its image.
-//! * A node leaves the digest before it changes and enters it again after, with a digest of its own
-//!   that is always that of its present path, data and stat.
-//! * The parent's child version and pzxid are only raised, so that a transaction which
-//!   a fuzzy snapshot already contains does not turn them back.
+//! * Before a node is modified, `save_pre_image` saves its old state for each snapshot in progress that has
+//!   yet to write it.
+//! * A node's digest always matches its current path, data and stat. The old value is subtracted from the
+//!   tree digest and the new one is added.
+//! * A parent's cversion and pzxid only increase, so replaying a transaction that a fuzzy snapshot already
+//!   reflects does not set them back.
 
 use super::acl::AclList;
 use super::apply::Changes;
@@ -20,19 +24,19 @@ use crate::txn::snapshot::SnapshotNode;
 use crate::types::{Acl, Stat, StatPersisted, Zxid, mutant, path};
 use std::borrow::Cow;
 
-/// What a create makes besides its path.
+/// The arguments of a create, apart from the path.
 pub(super) struct NewNode<'a> {
     pub(super) data: Option<&'a [u8]>,
     pub(super) acl: &'a [Acl],
     pub(super) owner: i64,
-    /// -1 is "one more than the present".
+    /// The parent's cversion after the create. The value -1 means the current cversion plus one.
     pub(super) parent_cversion: i32,
     pub(super) zxid: Zxid,
     pub(super) time: i64,
 }
 
 impl Tree {
-    /// Adds a node's digest to the tree's.
+    /// Adds a node's digest to the tree digest.
     pub(super) fn digest_in(&mut self, id: u32) {
         let node = self.store.node(id);
         if self.cfg.digest && !node.excluded {
@@ -47,12 +51,12 @@ impl Tree {
         }
     }
 
-    /// The digest of a node, 0 where it is not needed.
+    /// Computes the digest of a node. Returns 0 if digests are disabled or the path is excluded.
     fn digest_of(&self, path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
         if self.cfg.digest && !digest::excluded(path) { digest::of(path, data, stat) } else { 0 }
     }
 
-    /// Changes the stat or ACL of a node.
+    /// Modifies a node's stat or ACL and updates the digests. `change` must not modify the data.
     fn edit(&mut self, id: u32, change: impl FnOnce(&mut Node)) {
         self.keep_image(id);
         self.digest_out(id);
@@ -74,7 +78,7 @@ impl Tree {
         client_stat(self.store.node(id), self.store.children(id).len(), &self.cfg)
     }
 
-    /// Puts a complete node into the tree, with digest and owner lists.
+    /// Inserts a node into the tree, and registers it in the owner index and the tree digest.
     pub(super) fn add_node(
         &mut self,
         parent: u32,
@@ -89,21 +93,21 @@ impl Tree {
         id
     }
 
-    /// A node that knows its place in the digest.
+    /// Fills in the `digest` and `excluded` fields of `node`.
     pub(super) fn with_digest(&self, path: &str, data: Option<&[u8]>, mut node: Node) -> Node {
         node.digest = self.digest_of(path, data, &node.stat());
         node.excluded = digest::excluded(path);
         node
     }
 
-    /// Enters a new node into owner lists and digest.
+    /// Adds a newly inserted node to the owner index and the tree digest.
     pub(super) fn enter(&mut self, id: u32) {
         self.owners.add(id, self.cfg.owner(self.store.node(id).owner));
         self.digest_in(id);
     }
 
-    /// Gives a node the contents of a snapshot's record; `new` carries its stat and the
-    /// ACL slot that is already counted.
+    /// Overwrites a node with the contents of a snapshot record. `new` supplies the owner and the ACL slot,
+    /// which the caller must already have retained.
     pub(super) fn replace(&mut self, id: u32, record: &SnapshotNode<'_>, new: &Node) {
         self.digest_out(id);
         let old = self.store.node(id);
@@ -119,7 +123,8 @@ impl Tree {
         self.digest_in(id);
     }
 
-    /// A create raises the parent's child version to what the leader counted; pzxid follows.
+    /// Updates the parent after a create: sets its cversion to the value that the leader computed, and its
+    /// pzxid to `zxid`. Does nothing unless that increases the cversion.
     fn raise_parent(&mut self, parent: u32, parent_cversion: i32, zxid: Zxid) {
         let now = self.store.node(parent).cversion;
         let wanted = if parent_cversion == -1 { now.wrapping_add(1) } else { parent_cversion };
@@ -131,7 +136,7 @@ impl Tree {
         }
     }
 
-    /// Creates a node; its stat if it did.
+    /// Creates a node and returns its stat.
     pub(super) fn create<'t>(
         &mut self,
         path: &'t str,
@@ -147,6 +152,7 @@ impl Tree {
         let slot = self.acls.intern(new.acl);
         if let Some(existing) = self.store.child(parent, name.as_bytes()) {
             self.create_existing(existing, slot, parent, new);
+            // Recompute the quota usage, just as if the usage node had been created now.
             if name == quota::STATS_NAME {
                 self.quota_created(parent_path, name);
             }
@@ -182,10 +188,13 @@ impl Tree {
         Ok(stat)
     }
 
-    /// A create that a fuzzy snapshot already contains, or contains in a later life of the
-    /// path: the ACL is this one's until the log says otherwise, and the parent's child
-    /// version and pzxid catch up. (Java raises them for opcode create only; the digests
-    /// in its logs are those of servers that did count the others too.)
+    /// Handles a replayed create whose path already exists, because the fuzzy snapshot contains this node or
+    /// a later node with the same path.
+    ///
+    /// The node gets the ACL of this create, which later transactions in the log may change again. The
+    /// parent's cversion and pzxid are advanced as usual. In this situation ZooKeeper advances them only for
+    /// the `create` opcode. Oxkeeper does it for all create opcodes, because the digests in the log come from
+    /// servers that applied these creates normally and so counted all of them.
     fn create_existing(&mut self, existing: u32, slot: u32, parent: u32, new: &NewNode<'_>) {
         self.keep_image(existing);
         let old = std::mem::replace(&mut self.store.node_mut(existing).acl, slot);
@@ -193,7 +202,8 @@ impl Tree {
         self.raise_parent(parent, new.parent_cversion, new.zxid);
     }
 
-    /// Deletes a node. The parent's pzxid is raised even when the node is gone already.
+    /// Deletes a node. The parent's pzxid is advanced even if the node no longer exists, because a fuzzy
+    /// snapshot may contain the parent from before the delete and yet omit the node.
     pub(super) fn delete<'t>(
         &mut self,
         path: Cow<'t, str>,
@@ -206,6 +216,7 @@ impl Tree {
             self.edit(parent, |n| n.pzxid = zxid.0);
         }
         let id = self.store.child(parent, name.as_bytes()).ok_or(Code::NoNode)?;
+        // Get the ACLs first, because removing the node may remove its ACL from the table.
         let acls = changes.heard().then(|| (self.acl_of(id), self.acl_of(parent)));
         self.remove_below(id, &path);
         self.remove_one(id, &path);
@@ -217,9 +228,11 @@ impl Tree {
         Ok(())
     }
 
-    /// A node that is deleted has no children, but for a log replayed over a fuzzy
-    /// snapshot: there they belong to a later life of the path, and the log creates
-    /// them again.
+    /// Removes all descendants of a node that is being deleted.
+    ///
+    /// A deleted node normally has no children. It can have some when a log is replayed over a fuzzy
+    /// snapshot. They then belong to a later node with the same path, and later transactions in the log
+    /// create them again.
     fn remove_below(&mut self, top: u32, top_path: &str) {
         if self.store.children(top).is_empty() {
             return;
@@ -243,7 +256,7 @@ impl Tree {
         }
     }
 
-    /// Takes one node without children out of everything that knows it.
+    /// Removes a childless node from the store, and updates the digest, owner index, quotas and ACL table.
     fn remove_one(&mut self, id: u32, path: &str) {
         self.digest_out(id);
         let node = self.store.node(id);
@@ -254,13 +267,14 @@ impl Tree {
         self.store.detach(id);
         self.quota_deleted(path);
         self.quota_changed(path, -1, -bytes);
+        // If a snapshot in progress has yet to write this node, its memory is released later.
         if !self.keep_zombie(id) {
             self.store.release(id);
         }
         self.acls.release(slot);
     }
 
-    /// Sets data; the node's stat if it is there.
+    /// Sets a node's data and returns its new stat.
     pub(super) fn set_data<'t>(
         &mut self,
         path: &'t str,
@@ -291,11 +305,12 @@ impl Tree {
         Ok(stat)
     }
 
-    /// Sets the ACL; the node's stat if it is there.
+    /// Sets a node's ACL and returns its new stat.
     pub(super) fn set_acl(&mut self, path: &str, acl: &[Acl], version: i32) -> Result<Stat, Code> {
         let id = self.find_raw(path).ok_or(Code::NoNode)?;
         self.keep_image(id);
-        // In this order, as in Java: the last user that sets an equal list gets a new id.
+        // Release the old ACL before interning the new one, as ZooKeeper does. The order affects the IDs in
+        // snapshots: if the only node that uses an ACL sets the same ACL again, the ACL gets a new ID.
         self.acls.release(self.store.node(id).acl);
         let slot = self.acls.intern(acl);
         self.edit(id, |n| {
@@ -305,7 +320,8 @@ impl Tree {
         Ok(self.client_stat(id))
     }
 
-    /// Deletes the ephemerals of a session: first `listed` in their order, then the rest.
+    /// Deletes a session's ephemeral nodes: first the paths in `listed`, in that order, and then any that
+    /// remain.
     pub(super) fn kill_session<'t>(
         &mut self,
         session: i64,
@@ -317,7 +333,7 @@ impl Tree {
             return;
         }
         for path in listed {
-            // Missing nodes are none of this session's business any more.
+            // A listed node may have been deleted already, which is not an error.
             let _ = self.delete(Cow::Borrowed(path.as_str()), zxid, changes);
         }
         let rest: Vec<String> = self.ephemerals(session).collect();
@@ -326,15 +342,15 @@ impl Tree {
         }
     }
 
-    /// Deletes the ephemerals of a session that no session table knows, at the last zxid
-    /// and without a transaction: the rule of start-up, on every server alike.
+    /// Deletes a session's ephemeral nodes without a transaction, using the last zxid. This is done at
+    /// startup for sessions that own ephemerals but are not in the session table.
     pub fn kill_session_directly(&mut self, session: i64) {
         let mut nobody = Changes::default();
         self.kill_session(session, &[], self.last_zxid, &mut nobody);
     }
 }
 
-/// The parent's path, borrowed from what is borrowed.
+/// Returns the path of the parent. The result is borrowed if `path` is borrowed, which avoids an allocation.
 fn parent_of<'t>(path: &Cow<'t, str>) -> Cow<'t, str> {
     match path {
         Cow::Borrowed(path) => Cow::Borrowed(path::split(path).unwrap_or_default().0),

@@ -1,24 +1,29 @@
-//! Which containers and TTL nodes may be deleted (`ContainerManager`).
+//! Finds the container and TTL nodes that are due for deletion (ZooKeeper's `ContainerManager`).
 //!
-//! # Invariants
-//!
-//! * A candidate is only a proposal: admission checks it again, against all that is outstanding.
-//! * One step looks at a bounded number of nodes; millions of TTL nodes stop nobody.
+//! The scan runs in steps that each examine a bounded number of nodes, so even millions of TTL nodes do not
+//! hold up other work. It only yields candidates: before a delete is proposed, the node is checked again
+//! against the writes that are still in flight.
 
 use super::Tree;
 use crate::types::Owner;
 
-/// Where a scan of containers and TTL nodes stands.
+/// The position of an incremental scan, which covers all containers first and then all TTL nodes.
 #[derive(Clone, Debug, Default)]
 pub struct ExpiryScan {
     containers_done: bool,
+    /// The node ID at which the next step resumes.
     next: u32,
 }
 
 impl Tree {
-    /// Containers that had children and have none, and TTL nodes without children whose
-    /// time is over. `wall_ms` is the wall clock; `never_used_ms` other than 0 also gives
-    /// containers that had no child for so long. At most `limit` paths.
+    /// Runs a complete scan and returns at most `limit` paths. A childless node is a candidate if it is:
+    ///
+    /// * a container that once had children,
+    /// * a container that never had children and has not been modified for more than `never_used_ms` (0
+    ///   disables this rule), or
+    /// * a TTL node that has not been modified for longer than its TTL.
+    ///
+    /// `wall_ms` is the current wall-clock time.
     pub fn expiry_candidates(&self, wall_ms: i64, never_used_ms: i64, limit: usize) -> Vec<String> {
         let mut scan = ExpiryScan::default();
         let mut found = Vec::new();
@@ -27,7 +32,8 @@ impl Tree {
         found
     }
 
-    /// One step of such a scan over at most `nodes` nodes; appends to `found`. False at the end.
+    /// Examines at most `nodes` further nodes and appends the candidates to `found`, using the rules of
+    /// [`Tree::expiry_candidates`]. Returns `false` when the scan is complete.
     pub fn expiry_step(
         &self,
         scan: &mut ExpiryScan,
@@ -50,7 +56,8 @@ impl Tree {
         true
     }
 
-    /// Looks at the first `nodes` of `ids`; the first one that is left, if any.
+    /// Examines the first `nodes` entries of `ids`. Returns the first ID that was not examined, if there is
+    /// one.
     fn visit(
         &self,
         mut ids: impl Iterator<Item = u32>,
@@ -77,6 +84,7 @@ impl Tree {
         let node = self.store.node(id);
         let unchanged = wall_ms.saturating_sub(node.mtime);
         match self.cfg.owner(node.owner) {
+            // The stored cversion counts child creates, so this container has had children.
             Owner::Container if node.cversion > 0 => true,
             Owner::Container => never_used_ms != 0 && unchanged > never_used_ms,
             Owner::Ttl(ttl) => ttl != 0 && unchanged > ttl,

@@ -1,15 +1,16 @@
-//! What changed nodes were when a snapshot began, until it has written them.
+//! Storage for pre-images. A pre-image is the state that a node had when a snapshot began. It is saved when
+//! the node changes, and kept until the snapshot has written the node.
 //!
-//! # Invariants
+//! The data of pre-images is packed into large buffers, called pieces, of at least [`IMAGE_PIECE_BYTES`]. The
+//! allocator maps a buffer of that size directly from the operating system and unmaps it when it is freed. A
+//! snapshot taken under heavy writes therefore does not fragment the heap that holds the tree.
 //!
-//! * Data lies in pieces of [`IMAGE_PIECE_BYTES`] or more. Allocators take those from the system one by one and give
-//!   them back when they are freed: a busy snapshot leaves no holes in the memory of the tree.
-//! * A piece is freed with the last image in it.
+//! A piece is freed when its last pre-image is released, unless it is the piece currently being filled.
 
 use crate::limits::IMAGE_PIECE_BYTES;
 use crate::types::StatPersisted;
 
-/// What a snapshot still needs of a node that has changed.
+/// The saved state of a node that changed before a snapshot could write it.
 #[derive(Debug)]
 pub(super) struct Image {
     pub(super) stat: StatPersisted,
@@ -17,7 +18,7 @@ pub(super) struct Image {
     pub(super) acl: u32,
 }
 
-/// Where an image's data lies.
+/// The location of a pre-image's data in [`PreImageArena`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     piece: usize,
@@ -28,20 +29,21 @@ pub(super) struct Place {
 #[derive(Debug, Default)]
 struct Piece {
     bytes: Vec<u8>,
+    /// Number of pre-images in this piece that have not been released.
     images: usize,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct ImageData {
     pieces: Vec<Piece>,
-    /// The piece that is being filled.
+    /// Index of the piece that new data is appended to.
     filling: usize,
-    /// Pieces without memory.
+    /// Indexes of pieces whose buffers have been freed, available for reuse.
     free: Vec<usize>,
 }
 
 impl ImageData {
-    /// Keeps a copy.
+    /// Stores a copy of `data` and returns its location.
     pub(super) fn put(&mut self, data: &[u8]) -> Place {
         let room = self.pieces.get(self.filling).map_or(0, |p| p.bytes.capacity() - p.bytes.len());
         if room < data.len() || self.pieces.is_empty() {
@@ -61,7 +63,7 @@ impl ImageData {
             self.pieces.len() - 1
         });
         self.pieces[self.filling].bytes = Vec::with_capacity(len.max(IMAGE_PIECE_BYTES));
-        // Its images may all have gone while it was being filled.
+        // `release` never frees the piece that is being filled, so the previous piece may already be empty.
         if full != self.filling && self.pieces[full].images == 0 {
             self.free_piece(full);
         }
@@ -76,7 +78,7 @@ impl ImageData {
         &self.pieces[place.piece].bytes[place.at..place.at + place.len]
     }
 
-    /// Nobody needs the image any more.
+    /// Releases the data of a pre-image that no snapshot needs any more.
     pub(super) fn release(&mut self, place: Place) {
         let piece = &mut self.pieces[place.piece];
         assert!(piece.images > 0, "an image is released twice");
@@ -89,7 +91,7 @@ impl ImageData {
         }
     }
 
-    /// Images whose data is held.
+    /// Returns the number of pre-images whose data is stored.
     #[cfg(test)]
     pub(super) fn images(&self) -> usize {
         self.pieces.iter().map(|p| p.images).sum()

@@ -1,21 +1,22 @@
-//! From a key to a number: (parent, name) to a node, an ACL or its id to a slot.
+//! A sharded hash index that maps keys to 32-bit numbers. The store uses it to find a node by (parent, name),
+//! and the ACL table to find a slot by ACL or by ID.
 //!
-//! # Invariants
+//! The index does not store keys. Each entry holds only the number and a 32-bit *tag* taken from the key's
+//! hash. When a tag matches, the caller compares the real key.
 //!
-//! * An entry is a number and 32 bits of its key's hash; keys are compared where
-//!   they lie, and only when those bits agree.
-//! * The index is cut into shards, each growing by itself from the bits it keeps: no
-//!   single write pays for the whole tree, and growing reads no names.
-//! * The hash is seeded, so that a client cannot prepare names that collide.
+//! Each shard grows independently and rehashes from the stored tags alone, so no single write has to rehash
+//! the whole index or read any names. The hash function is seeded, so that clients cannot predict which names
+//! collide.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use std::hash::{BuildHasher, Hash, Hasher};
 
-/// Shards, a power of two: with 10 million nodes one growth moves 10 thousand entries.
+/// Number of shards, which must be a power of two. With 10 million nodes, growing one shard moves about
+/// 10,000 entries.
 const SHARDS: usize = 1024;
 
-/// The hash of a key: 32 bits choose the shard, 32 are kept.
+/// The hash of a key. The upper 32 bits select the shard, and the lower 32 bits are stored as the tag.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyHash(u64);
 
@@ -35,7 +36,8 @@ struct Entry {
     tag: u32,
 }
 
-/// A table takes bits from both ends of its hash: both ends are the tag.
+/// Expands a tag to the 64-bit hash that `HashTable` expects. The table uses both the lowest and the highest
+/// bits of a hash, so the tag is repeated in both halves.
 fn spread(tag: u32) -> u64 {
     u64::from(tag) << 32 | u64::from(tag)
 }
@@ -63,7 +65,8 @@ impl Index {
         KeyHash(self.state.hash_one(key))
     }
 
-    /// The number among those of this hash for which `is` holds.
+    /// Looks up a key by its hash. `is` is called for each candidate number and must return whether that
+    /// number has the key.
     #[inline]
     pub(super) fn find(&self, hash: KeyHash, is: impl Fn(u32) -> bool) -> Option<u32> {
         let tag = hash.tag();
@@ -71,7 +74,7 @@ impl Index {
         found.map(|e| e.number)
     }
 
-    /// Adds a number that is not there.
+    /// Inserts a number. The caller must ensure that its key is not in the index yet.
     pub(super) fn insert(&mut self, hash: KeyHash, number: u32) {
         let entry = Entry { number, tag: hash.tag() };
         self.shards[hash.shard()].insert_unique(spread(entry.tag), entry, |e| spread(e.tag));
@@ -84,7 +87,7 @@ impl Index {
         }
     }
 
-    /// Makes room for exactly these hashes.
+    /// Reserves enough capacity in each shard to insert entries with these hashes.
     pub(super) fn reserve(&mut self, hashes: &[KeyHash]) {
         let mut counts = vec![0usize; SHARDS];
         for hash in hashes {

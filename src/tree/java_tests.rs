@@ -1,4 +1,5 @@
-//! A data directory that ZooKeeper 3.9.5 wrote, read back: digests, stats, replay.
+//! Tests that load a data directory written by ZooKeeper 3.9.5, and compare digests, stats and the result of
+//! log replay with it.
 
 use super::model::dump;
 use super::quota::STATS_NAME;
@@ -26,7 +27,7 @@ const SNAPSHOTS: [(i64, &[u8]); 5] = [
 ];
 const LOGS: [&[u8]; 4] = [golden!("log.1"), golden!("log.119"), golden!("log.1aa"), golden!("log.2bf")];
 
-/// The records of all logs.
+/// Returns the records of all log files, in order.
 fn log() -> Vec<Record> {
     let mut records = Vec::new();
     for bytes in LOGS {
@@ -44,7 +45,7 @@ fn log() -> Vec<Record> {
     records
 }
 
-/// The tree of a snapshot, (zxid, digest) of its trailer, and the encoded body.
+/// Loads a snapshot. Returns the tree, the (zxid, digest) pair from the trailer, and the encoded body.
 fn load(zxid: i64, bytes: &[u8]) -> (Tree, (i64, i64), &[u8]) {
     let body = &bytes[16..];
     let mut r = Reader::new(body);
@@ -70,7 +71,7 @@ fn replay(tree: &mut Tree, records: &[Record], digests_from: i64) {
     for record in records.iter().filter(|r| r.header.zxid > from) {
         tree.apply(&record.header, &record.txn, &mut Changes::default());
         if record.header.zxid.0 >= digests_from {
-            let Some(digest) = record.digest else { continue }; // errors have none
+            let Some(digest) = record.digest else { continue }; // error transactions have no digest
             assert_eq!(tree.digest(), digest.digest, "{:?}", record.header);
         }
     }
@@ -131,7 +132,8 @@ fn what_we_write_of_it_is_what_java_wrote_but_for_the_order() {
     }
 }
 
-/// Every record of a body as text, sorted.
+/// Returns the records of a snapshot body as sorted strings, so that two bodies can be compared regardless of
+/// order.
 fn records_of(body: &[u8]) -> Vec<String> {
     let mut r = Reader::new(body);
     let head = decode_head(&mut r).unwrap();

@@ -1,13 +1,11 @@
-//! Building a tree from the records of a snapshot (`DataTree.deserialize`).
+//! Builds a tree from the records of a snapshot (ZooKeeper's `DataTree.deserialize`).
 //!
-//! Snapshots of Java are fuzzy: nodes of later moments may stand in them, with ACL ids
-//! that the table in front does not have. The log that is replayed afterwards puts both
-//! right.
+//! ZooKeeper's snapshots are fuzzy. They may contain nodes that changed after the snapshot began, and those
+//! nodes may refer to ACL IDs that are missing from the ACL table at the start of the file. Replaying the
+//! transaction log afterwards corrects both. Until the log sets the ACL of such a node, the node has a
+//! placeholder ACL that grants no permissions.
 //!
-//! # Invariants
-//!
-//! * A node whose parent did not come before it, or that comes twice, is an error that names it.
-//! * An ACL id that the table lacks allows nothing to anybody until the log sets the ACL.
+//! Loading fails with a [`LoadError`] if a node appears twice or before its parent.
 
 use super::node::{Node, ROOT};
 use super::{Tree, TreeConfig, java_length};
@@ -17,19 +15,19 @@ use crate::txn::snapshot::SnapshotNode;
 use crate::types::{Acl, Id, Zxid, mutant, path};
 use std::fmt;
 
-/// Why records are no tree.
+/// The reason why a snapshot's records do not form a valid tree.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LoadError {
-    /// The parent of this path did not come before it.
+    /// The parent of this path does not appear earlier in the snapshot.
     ParentMissing(String),
-    /// Not empty, and does not start with a slash.
+    /// This path is not empty and does not start with a slash.
     NotAPath(String),
-    /// This path comes twice.
+    /// This path appears more than once.
     Twice(String),
 }
 
 impl LoadError {
-    /// Whose fault: what lies on the disk.
+    /// Returns [`Culprit::Disk`], because every load error means that the snapshot is damaged.
     pub fn culprit(&self) -> Culprit {
         Culprit::Disk
     }
@@ -38,38 +36,40 @@ impl LoadError {
 impl fmt::Display for LoadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (what, path) = match self {
-            LoadError::ParentMissing(p) => ("a znode without its parent before it", p),
-            LoadError::NotAPath(p) => ("a znode whose name is no path", p),
-            LoadError::Twice(p) => ("a znode twice", p),
+            LoadError::ParentMissing(p) => ("a znode whose parent is missing", p),
+            LoadError::NotAPath(p) => ("a znode with an invalid path", p),
+            LoadError::Twice(p) => ("a duplicate znode", p),
         };
         let quoted: String = path.chars().take(QUOTED_INPUT).collect();
-        write!(f, "{}: the snapshot has {what}: {quoted:?}; start from an older snapshot", self.culprit())
+        write!(f, "{}: the snapshot contains {what}: {quoted:?}; start from an older snapshot", self.culprit())
     }
 }
 
 impl std::error::Error for LoadError {}
 
-/// Collects a snapshot's records: ACLs, then nodes, then [`TreeBuilder::finish`].
+/// Builds a [`Tree`] from a snapshot. Add the ACLs first, then the nodes, and then call
+/// [`TreeBuilder::finish`].
 ///
-/// Snapshots go depth first, so the parent of a node almost always is the node before it
-/// or one of that node's ancestors. As long as it is, nothing is looked up. Nodes are indexed
-/// [`INDEXED_AT_ONCE`] at a time, so that whoever sends the last one does not wait long for the tree.
+/// Snapshots are written depth-first, so a node's parent is almost always the previous node or one of its
+/// ancestors, and can be found without an index lookup. That allows nodes to be indexed in batches of
+/// [`INDEXED_AT_ONCE`]. Indexing is not deferred until the end, so that the tree is ready soon after the last
+/// record arrives.
 #[derive(Debug)]
 pub struct TreeBuilder {
     tree: Tree,
     has_root: bool,
-    /// Path of the last node.
+    /// The path of the most recently added node.
     path: String,
-    /// The last node and its ancestors below the root: number, and length of its path.
+    /// The most recently added node and its ancestors, excluding the root, as (node ID, path length) pairs.
     line: Vec<(u32, usize)>,
-    /// Nodes below this number are indexed.
+    /// All nodes with an ID lower than this have been indexed.
     indexed: u32,
     unknown_acls: u64,
     size: i64,
 }
 
 impl TreeBuilder {
-    /// An empty tree to be filled.
+    /// Creates a builder with an empty tree.
     pub fn new(cfg: TreeConfig) -> TreeBuilder {
         TreeBuilder {
             tree: Tree::bare(cfg),
@@ -82,12 +82,12 @@ impl TreeBuilder {
         }
     }
 
-    /// One list of the snapshot's ACL table.
+    /// Adds one entry of the snapshot's ACL table.
     pub fn acl(&mut self, id: i64, list: Vec<Acl>) {
         self.tree.acls.load(id, list);
     }
 
-    /// One node; parents first.
+    /// Adds one node. Its parent must have been added before.
     pub fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), LoadError> {
         if node.path.is_empty() {
             return self.root(node);
@@ -124,12 +124,12 @@ impl TreeBuilder {
         let mut new = Node::new(&node.stat);
         new.acl = self.slot(node.acl);
         self.tree.replace(ROOT, node, &new);
-        // Java has it under both of its names.
+        // ZooKeeper counts the root twice: under the empty path and under "/".
         self.size = 1 + 2 * node.data.map_or(0, <[u8]>::len) as i64;
         Ok(())
     }
 
-    /// The number of the parent of `path`: on the line that leads to the last node, or looked up.
+    /// Returns the node ID of the parent of `path`.
     fn parent(&mut self, path: &str, parent_path: &str) -> Result<u32, LoadError> {
         if !self.has_root || !path.starts_with('/') {
             return Err(LoadError::ParentMissing(path.to_owned()));
@@ -138,6 +138,7 @@ impl TreeBuilder {
             self.line.clear();
             return Ok(ROOT);
         }
+        // Fast path: in depth-first order, the parent is on the stack of ancestors.
         while self.line.last().is_some_and(|(_, len)| *len > parent_path.len()) {
             self.line.pop();
         }
@@ -146,17 +147,20 @@ impl TreeBuilder {
         {
             return Ok(id);
         }
+        // The snapshot is not in depth-first order here. Bring the index up to date and look the parent up.
         self.index()?;
         self.line.clear();
         self.tree.find_raw(parent_path).ok_or_else(|| LoadError::ParentMissing(path.to_owned()))
     }
 
-    /// Indexes what is not indexed yet.
+    /// Indexes the nodes added since the last call. This is also where duplicate paths are detected.
     fn index(&mut self) -> Result<(), LoadError> {
         let from = std::mem::replace(&mut self.indexed, self.tree.store.numbers());
         self.tree.store.index_from(from).map_err(|id| LoadError::Twice(self.tree.store.path(id)))
     }
 
+    /// Returns the slot for an ACL ID and retains it. An unknown ID gets a placeholder ACL that grants no
+    /// permissions.
     fn slot(&mut self, id: i64) -> u32 {
         if let Some(slot) = self.tree.acls.hold_id(id) {
             return slot;
@@ -167,13 +171,13 @@ impl TreeBuilder {
         self.tree.acls.hold_id(id).unwrap_or(super::acl::OPEN_SLOT)
     }
 
-    /// ACL ids that the table lacked: normal for a fuzzy snapshot before its log is
-    /// replayed, worth a warning afterwards.
+    /// Returns the number of ACL IDs that nodes referred to but the snapshot's ACL table did not contain.
+    /// This is normal for a fuzzy snapshot, as long as replaying the log replaces those ACLs.
     pub fn unknown_acls(&self) -> u64 {
         self.unknown_acls
     }
 
-    /// The tree, with quota usage counted anew and unused ACLs dropped.
+    /// Returns the finished tree, after recomputing the quota usage and dropping unused ACLs.
     pub fn finish(mut self, last_zxid: Zxid) -> Result<Tree, LoadError> {
         self.index()?;
         self.tree.data_size = self.size;
@@ -241,7 +245,7 @@ mod tests {
         assert_eq!(builder.unknown_acls(), 1);
         let mut tree = builder.finish(Zxid(5)).unwrap();
         assert_eq!(tree.get("/b").unwrap().acl().iter().map(|a| a.perms).collect::<Vec<_>>(), [0]);
-        assert_eq!((tree.get("/b").unwrap().acl_id(), tree.acl_count()), (9, 2), "4 is nobody's");
+        assert_eq!((tree.get("/b").unwrap().acl_id(), tree.acl_count()), (9, 2), "ACL 4 is unused and was dropped");
         tree.set_acl("/b", &[Acl::read_only()], 1).unwrap();
         assert_eq!((tree.get("/b").unwrap().acl_id(), tree.acl_count()), (10, 2));
     }

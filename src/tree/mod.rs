@@ -1,21 +1,23 @@
-//! Znodes, apply, ACL table, ephemerals, TTL and containers, quota, digest, snapshot view.
+//! The in-memory data tree: znodes with their ACLs, ephemeral owners, quotas and digest.
 //!
-//! [`Tree`] is the state that transactions make (`DataTree`). One thread applies, many
-//! read; the lock around it is the owner's.
+//! [`Tree`] is the state that results from applying transactions, and corresponds to ZooKeeper's `DataTree`.
+//! One thread applies transactions while many threads read. The tree does not lock itself for that: its owner
+//! wraps it in a read-write lock.
 //!
-//! * `store` keeps the shape: nodes of 96 bytes, names and data in size-class slots, an
-//!   index of numbers keyed by (parent, name).
-//! * [`Tree::apply`] is the only way in for transactions, [`TreeBuilder`] for snapshots.
-//! * [`Tree::begin_snapshot`] opens a view of one moment that is read in chunks while
-//!   transactions go on.
+//! * The `store` module holds the structure. Each node takes 96 bytes and has a 32-bit ID. Names and data
+//!   live in a slab allocator, and a hash index maps (parent ID, name) to the ID of the child.
+//! * Transactions are applied with [`Tree::apply`]. Snapshots are loaded with [`TreeBuilder`].
+//! * [`Tree::begin_snapshot`] opens a point-in-time view, which can be serialized in chunks while further
+//!   transactions are applied.
 //!
 //! # Invariants
 //!
-//! * The tree is a function of the transactions applied to it, byte for byte what Java's
-//!   is (but for the order of children and for what fuzzy snapshots leave behind, where
-//!   the tree is what it would be without the crash).
-//! * Reads take `&self` and change nothing.
-//! * The digest is that of the nodes at every moment between two calls.
+//! * The contents of the tree depend only on the transactions applied to it, and match ZooKeeper's tree byte
+//!   for byte. There are two exceptions. Children may be listed in a different order. And replaying a log
+//!   over a fuzzy snapshot gives the tree that the server would have had without the restart, where ZooKeeper
+//!   may keep remnants of the snapshot.
+//! * Reads take `&self` and never change a znode.
+//! * Whenever a method returns, the tree digest is the sum of the current node digests.
 
 mod acl;
 mod apply;
@@ -68,19 +70,19 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use store::Store;
 
-/// The node with the ensemble's configuration.
+/// Path of the znode that holds the ensemble's configuration.
 pub const CONFIG_PATH: &str = "/zookeeper/config";
 
-/// Settings that the tree's contents depend on.
+/// Settings that affect the contents of the tree.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TreeConfig {
-    /// `digest.enabled`: keep the tree's digest.
+    /// `digest.enabled`: whether the tree digest is maintained.
     pub digest: bool,
-    /// `extendedTypesEnabled`: owner fields may mean a TTL.
+    /// `extendedTypesEnabled`: whether a znode's `ephemeralOwner` field may encode a TTL.
     pub extended_types: bool,
-    /// `emulate353TTLNodes`: also in the form of 3.5.3.
+    /// `emulate353TTLNodes`: whether the TTL encoding of ZooKeeper 3.5.3 is recognized as well.
     pub emulate_353_ttl: bool,
-    /// Seed of the index's hash: entropy from the I/O layer, any constant in tests.
+    /// Seed for the hash indexes. The server passes a random value; tests may use any constant.
     pub hash_seed: u64,
 }
 
@@ -91,19 +93,19 @@ impl Default for TreeConfig {
 }
 
 impl TreeConfig {
-    /// What an owner field means under these settings.
+    /// Decodes a znode's raw `ephemeralOwner` field according to these settings.
     pub fn owner(&self, field: i64) -> Owner {
         Owner::decode(field, self.extended_types, self.emulate_353_ttl)
     }
 }
 
-/// The znodes and everything that is known of them.
+/// The znodes, together with the indexes and counters derived from them.
 #[derive(Debug)]
 pub struct Tree {
     cfg: TreeConfig,
     store: Store,
     acls: AclTable,
-    /// See [`Tree::take_visited`].
+    /// Number of entries that readers have traversed. See [`Tree::take_visited`].
     visited: AtomicU64,
     owners: Owners,
     quotas: QuotaPaths,
@@ -112,17 +114,18 @@ pub struct Tree {
     digest_log: VecDeque<(Zxid, i64)>,
     last_zxid: Zxid,
     data_size: i64,
-    /// See [`Tree::take_back`].
+    /// An empty vector whose allocation is reused for the results of the next multi. See
+    /// [`Tree::recycle_result`].
     spare_parts: Vec<(i32, Applied)>,
-    /// See [`Tree::apply_portion`].
+    /// The multi that is partly applied, if any. See [`Tree::apply_multi_batch`].
     multi: Option<MultiProgress>,
-    /// The close of a session that is partly applied.
+    /// The session close that is partly applied, if any. See [`Tree::apply_close_batch`].
     close: Option<CloseProgress>,
 }
 
 impl Tree {
-    /// The tree before the first transaction: `/`, `/zookeeper`, `/zookeeper/quota` and
-    /// `/zookeeper/config`, with zeroed stats as in Java.
+    /// Creates the initial tree, which contains `/`, `/zookeeper`, `/zookeeper/quota` and
+    /// `/zookeeper/config`. Their stats are zeroed, as in ZooKeeper.
     pub fn new(cfg: TreeConfig) -> Tree {
         let mut tree = Tree::bare(cfg);
         tree.add_first(ROOT, "zookeeper", "/zookeeper");
@@ -134,7 +137,7 @@ impl Tree {
         tree
     }
 
-    /// Only a root with a zeroed stat.
+    /// Creates a tree that contains only the root, with a zeroed stat.
     fn bare(cfg: TreeConfig) -> Tree {
         let mut tree = Tree {
             store: Store::new(cfg.hash_seed),
@@ -158,8 +161,10 @@ impl Tree {
         tree
     }
 
-    /// Creates `/zookeeper/config` if it is missing (trees of 3.4), readable for everyone.
-    /// The node's first setACL leaves the ACL version -1, as in Java.
+    /// Creates `/zookeeper/config` with a world-readable ACL if it is missing, as it is in data from
+    /// ZooKeeper 3.4.
+    ///
+    /// The ACL version of the new node is -1, because that is the version with which ZooKeeper sets this ACL.
     pub fn ensure_config_node(&mut self) {
         let Some(zookeeper) = self.find_raw("/zookeeper") else { return };
         if self.find_raw(CONFIG_PATH).is_none() {
@@ -172,23 +177,27 @@ impl Tree {
         }
     }
 
-    /// Sets the configuration's text outside of any transaction, as servers do when they
-    /// start and learners when they join (`initConfigInZKDatabase`): version -1, `version`
-    /// as mzxid. Other servers do the same, and the node is outside of the digest.
+    /// Stores the configuration text in `/zookeeper/config` without a transaction (ZooKeeper's
+    /// `initConfigInZKDatabase`).
+    ///
+    /// Servers do this at startup, and learners do it when they join a leader. The node's data version
+    /// becomes -1 and its mzxid becomes `version`. This cannot cause a digest mismatch, because the node is
+    /// excluded from the digest.
     pub fn install_config(&mut self, text: &[u8], version: Zxid, time: i64) {
         self.ensure_config_node();
-        // Only a tree without /zookeeper refuses, and no start-up leaves one like that.
+        // This fails only if `/zookeeper` is missing, which is never the case after startup.
         let _ = self.set_data(CONFIG_PATH, Some(text), -1, version, time, None);
     }
 
-    /// A node with empty data, zeroed stat and open ACL.
+    /// Adds one of the built-in nodes, with empty data, a zeroed stat and the open ACL.
     fn add_first(&mut self, parent: u32, name: &str, path: &str) -> u32 {
         self.acls.hold(acl::OPEN_SLOT);
         let node = node::Node::new(&Default::default());
         self.add_node(parent, name, path, Some(b""), node)
     }
 
-    /// The number of a node; `/` and the empty path are the root. Does not allocate.
+    /// Returns the ID of the node at `path`, without allocating. Both `/` and the empty path refer to the
+    /// root.
     #[inline]
     pub fn find(&self, path: &str) -> Option<NodeId> {
         self.find_raw(path).map(NodeId)
@@ -199,39 +208,41 @@ impl Tree {
         self.store.find(path)
     }
 
-    /// The node of a path.
+    /// Returns the node at `path`, if it exists.
     #[inline]
     pub fn get(&self, path: &str) -> Option<NodeView<'_>> {
         self.find_raw(path).map(|id| NodeView::new(self, id))
     }
 
-    /// The node of a number that [`Tree::find`] gave under the same read lock.
+    /// Returns the node with the given ID. The ID must have been obtained under the same read lock, for
+    /// example from [`Tree::find`].
     #[inline]
     pub fn view(&self, id: NodeId) -> NodeView<'_> {
         NodeView::new(self, id.0)
     }
 
-    /// Settings.
     pub fn config(&self) -> &TreeConfig {
         &self.cfg
     }
 
-    /// Zxid of the last transaction applied.
+    /// Returns the zxid of the last applied transaction.
     pub fn last_zxid(&self) -> Zxid {
         self.last_zxid
     }
 
-    /// Sets the last zxid without a transaction: a new leader's epoch, a learner's NEWLEADER.
+    /// Sets the last zxid without applying a transaction. A new leader does this when it starts its epoch,
+    /// and a learner when it receives NEWLEADER.
     pub fn set_last_zxid(&mut self, zxid: Zxid) {
         self.last_zxid = zxid;
     }
 
-    /// Digest of all nodes, 0 when digests are off.
+    /// Returns the digest of the whole tree, or 0 if digests are disabled.
     pub fn digest(&self) -> i64 {
         self.digest
     }
 
-    /// Digests after the transactions whose zxid is a multiple of 128, oldest first.
+    /// Returns recent tree digests, oldest first. A digest is recorded after each transaction whose zxid is a
+    /// multiple of 128.
     pub fn digest_log(&self) -> impl ExactSizeIterator<Item = (Zxid, i64)> + '_ {
         self.digest_log.iter().copied()
     }
@@ -245,12 +256,13 @@ impl Tree {
         }
     }
 
-    /// Java's count of nodes: the root stands twice in its map, so a fresh tree has 5.
+    /// Returns the number of nodes as ZooKeeper reports it. ZooKeeper's node map contains the root twice, as
+    /// `/` and as the empty path, so a new tree counts 5 nodes.
     pub fn node_count(&self) -> usize {
         self.store.live() + 1
     }
 
-    /// Nodes whose ACL lets anybody change them, their children or the ACL itself.
+    /// Returns the number of nodes whose ACL grants `world:anyone` any permission other than READ.
     pub fn world_writable(&self) -> u64 {
         if mutant::on("acls-counted-anew") {
             self.note_visited(self.acls.len());
@@ -259,60 +271,68 @@ impl Tree {
         self.acls.open_uses()
     }
 
-    /// Entries that listings, scans and counts have looked at since the last call: writes waited for that.
+    /// Returns the number of entries that listings, scans and counts have traversed since the last call, and
+    /// resets the counter.
+    ///
+    /// Writes have to wait while a reader holds the tree, so the simulator uses this number to measure how
+    /// long they were blocked.
     pub fn take_visited(&self) -> u64 {
         self.visited.swap(0, Relaxed)
     }
 
-    /// A reader has gone through so many entries: see [`Tree::take_visited`].
+    /// Records that a reader has traversed `entries` entries. See [`Tree::take_visited`].
     pub fn note_visited(&self, entries: usize) {
         self.visited.fetch_add(entries as u64, Relaxed);
     }
 
-    /// Characters of paths and bytes of data (`approximate_data_size`). As in Java, what
-    /// quota usage texts grow by is not followed.
+    /// Returns the total length of all paths (in UTF-16 code units) and all data (in bytes), for the
+    /// `approximate_data_size` metric. As in ZooKeeper, automatic updates of the quota usage nodes are not
+    /// accounted for.
     pub fn approximate_data_size(&self) -> u64 {
         u64::try_from(self.data_size).unwrap_or(0)
     }
 
-    /// Lists in the ACL table.
+    /// Returns the number of ACLs in the ACL table.
     pub fn acl_count(&self) -> usize {
         self.acls.len()
     }
 
-    /// Paths of a session's ephemeral nodes.
+    /// Returns the paths of a session's ephemeral nodes.
     pub fn ephemerals(&self, session: i64) -> impl Iterator<Item = String> + '_ {
         self.ephemeral_nodes(session).map(|node| node.path())
     }
 
-    /// A session's ephemeral nodes.
+    /// Returns a session's ephemeral nodes in order of node ID.
     pub fn ephemeral_nodes(&self, session: i64) -> impl Iterator<Item = NodeView<'_>> {
         self.owners.of_session(session).map(|id| NodeView::new(self, id))
     }
 
-    /// The same from one of them on, in the same order.
+    /// Like [`Tree::ephemeral_nodes`], but skips the nodes whose ID is lower than `first`.
     pub fn ephemeral_nodes_from(&self, session: i64, first: NodeId) -> impl Iterator<Item = NodeView<'_>> {
         let own = self.owners.ephemerals_from((session, first.0)).take_while(move |(of, _)| *of == session);
         own.map(|(_, id)| NodeView::new(self, id))
     }
 
-    /// How many ephemeral nodes a session has.
+    /// Returns the number of ephemeral nodes that a session owns.
     pub fn ephemerals_of(&self, session: i64) -> usize {
         self.owners.count_of(session)
     }
 
-    /// Sessions that have ephemeral nodes, ascending.
+    /// Returns the IDs of the sessions that own ephemeral nodes, in ascending order.
     pub fn ephemeral_sessions(&self) -> impl Iterator<Item = i64> + '_ {
         self.owners.sessions()
     }
 
-    /// Ephemeral nodes of all sessions.
+    /// Returns the total number of ephemeral nodes.
     pub fn ephemerals_count(&self) -> usize {
         self.owners.ephemeral_count()
     }
 
-    /// Nodes below a path (`getAllChildrenNumber`); `None` without such a node. The empty
-    /// path is a name of the root under which the root counts as its own child.
+    /// Returns the number of descendants of `path` (`getAllChildrenNumber`), or `None` if the node does not
+    /// exist.
+    ///
+    /// The empty path also refers to the root, but gives a count that is higher by one: it includes `/`
+    /// itself.
     pub fn descendants(&self, path: &str) -> Option<usize> {
         let top = self.find_raw(path)?;
         if top == ROOT {
@@ -326,25 +346,27 @@ impl Tree {
         Some(self.store.below(top).znodes as usize)
     }
 
-    /// [`Tree::approximate_data_size`] counted anew.
+    /// Computes [`Tree::approximate_data_size`] from scratch by walking the whole tree.
     fn measure(&self) -> i64 {
         let mut open = vec![(ROOT, 0usize)];
-        let mut size = 1; // the root under its second name
+        let mut size = 1; // ZooKeeper also stores the root as "/", which adds one character.
         while let Some((id, path_len)) = open.pop() {
             size += path_len as i64 + self.store.data(id).map_or(0, |d| d.len() as i64);
             for &child in self.store.children(id) {
                 open.push((child, path_len + 1 + java_length(self.store.name(child))));
             }
         }
-        // Java measures the root's data under both names.
+        // ZooKeeper counts the root's data twice, once for each of its two paths.
         size + self.store.data(ROOT).map_or(0, |d| d.len() as i64)
     }
 }
 
-/// Zxids whose digest is logged: every multiple of this.
+/// The tree digest is recorded after each transaction whose zxid is a multiple of this value.
 const DIGEST_LOG_INTERVAL: i64 = 128;
 
-/// UTF-16 units of a UTF-8 text: Java's `String.length`.
+/// Returns the length of UTF-8 text in UTF-16 code units, which is what Java's `String.length` returns.
 fn java_length(utf8: &[u8]) -> usize {
+    // Every byte other than a continuation byte starts a character. A four-byte character takes two code
+    // units (a surrogate pair).
     utf8.iter().map(|&b| usize::from(b & 0xc0 != 0x80) + usize::from(b >= 0xf0)).sum()
 }

@@ -1,5 +1,6 @@
-//! A naive tree for tests: a map from full paths to nodes, with the same rules written
-//! down as directly as possible, and the checks of a real tree against it.
+//! A naive reference implementation of the tree, for tests. It is a map from full paths to nodes and
+//! implements the same rules as directly as possible. This module also has the checks that compare a real
+//! tree with the model.
 
 use super::quota::{LIMITS_NAME, QUOTA_PATH, STATS_NAME};
 use super::*;
@@ -10,7 +11,7 @@ use crate::types::mode::CONTAINER_OWNER;
 use crate::types::{Acl, Stat, StatPersisted};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A node of the model; also what is compared.
+/// A node of the model. Nodes of a real tree are converted to this form for comparison.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Plain {
     pub(super) data: Option<Vec<u8>>,
@@ -18,20 +19,20 @@ pub(super) struct Plain {
     pub(super) stat: StatPersisted,
 }
 
-/// (kind, path, ACL) of a change.
+/// The event type, path and ACL of a change.
 pub(super) type Fired = (EventKind, String, Vec<Acl>);
 
-/// Result of a transaction: code, stat, parts.
+/// The result of a transaction: its code, its stat and, for a multi, the results of its operations.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Done(pub(super) Code, pub(super) Option<Stat>, pub(super) Vec<(i32, Done)>);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Model {
-    /// The root is "".
+    /// The nodes by path. The root's path is the empty string.
     pub(super) nodes: BTreeMap<String, Plain>,
     limits: BTreeSet<String>,
     size: i64,
-    /// Ephemerals of the session that is closed next, in the order in which they go.
+    /// The ephemerals of the session that will be closed next, in the order in which they are to be deleted.
     pub(super) order: Vec<String>,
 }
 
@@ -265,7 +266,7 @@ impl Model {
         }
     }
 
-    /// Nodes and bytes at and below a path.
+    /// Returns the number of nodes and the bytes of data in the subtree at `path`, including its top node.
     pub(super) fn measure_below(&self, path: &str) -> (i64, i64) {
         let below = || self.nodes.iter().filter(|(p, _)| *p == path || p.starts_with(&format!("{path}/")));
         let bytes = below().map(|(_, n)| n.data.as_ref().map_or(0, |d| d.len() as i64)).sum();
@@ -285,12 +286,13 @@ impl Model {
         stats.data = Some(format!("count={c},bytes={b}").into());
     }
 
-    /// Compares everything that a tree shows.
+    /// Asserts that everything observable in `tree` matches the model.
     pub(super) fn compare(&self, tree: &Tree) {
         assert_eq!(dump(tree), self.nodes);
         assert_eq!(tree.digest(), self.digest());
         assert_eq!(tree.node_count(), self.nodes.len() + 1);
-        // Usage texts grow without being followed: who deletes them can bring it below zero.
+        // The growth of quota usage nodes is not added to the data size, so deleting them can make the size
+        // negative.
         assert_eq!(tree.approximate_data_size() as i64, self.size.max(0));
         for path in self.nodes.keys() {
             let view = tree.get(path).unwrap();
@@ -312,7 +314,7 @@ impl Model {
     }
 }
 
-/// Every node of a tree.
+/// Returns every node of `tree`, by path.
 pub(super) fn dump(tree: &Tree) -> BTreeMap<String, Plain> {
     let mut all = BTreeMap::new();
     let mut open = vec![String::new()];
@@ -326,7 +328,7 @@ pub(super) fn dump(tree: &Tree) -> BTreeMap<String, Plain> {
 }
 
 impl Tree {
-    /// Checks what the parts of a tree know of each other.
+    /// Asserts that the store, the digest, the ACL table and the owner index are consistent with each other.
     pub(super) fn check_shape(&self) {
         let mut uses: BTreeMap<u32, u64> = BTreeMap::new();
         let mut digest = 0i64;

@@ -1,4 +1,5 @@
-//! Random transactions against the naive tree of `model`.
+//! Property tests that apply random transactions to both the tree and the reference implementation in
+//! `model`.
 
 use super::model::{Done, Fired, Model, Plain, dump};
 use super::quota::{LIMITS_NAME, QUOTA_PATH, STATS_NAME};
@@ -92,7 +93,8 @@ fn any_txn() -> impl Strategy<Value = (i32, Txn)> {
     ]
 }
 
-/// Transactions with their session and the step of the zxid (replays step back).
+/// A sequence of transactions, each with its session ID and its zxid increment. A negative increment
+/// simulates a replay.
 type History = Vec<((i32, Txn), i64, i64)>;
 
 fn any_history(n: usize) -> impl Strategy<Value = History> {
@@ -100,7 +102,7 @@ fn any_history(n: usize) -> impl Strategy<Value = History> {
     vec((any_txn(), 1i64..4, step), 1..n)
 }
 
-/// Headers of a history, in order.
+/// Returns the transaction headers for `history`, in order.
 fn headers(history: &History) -> Vec<TxnHeader> {
     let mut zxid = 9;
     let header = |((kind, _), session, step): &((i32, Txn), i64, i64)| {
@@ -114,9 +116,10 @@ fn done(a: &Applied) -> Done {
     Done(a.code, a.stat, a.parts.iter().map(|(k, a)| (*k, done(a))).collect())
 }
 
-/// Applies to both and compares results and changes.
+/// Applies a transaction to both the tree and the model, and compares the results and the changes.
 fn step(tree: &mut Tree, model: &mut Model, h: &TxnHeader, txn: &Txn) {
-    // The order of ephemerals that no list names is each tree's own.
+    // Ephemerals that the transaction does not list may be deleted in any order, so make the model use the
+    // tree's order.
     model.order = tree.ephemerals(h.client_id).collect();
     let mut changes = Changes::default();
     let applied = tree.apply(h, txn, &mut changes);
@@ -128,10 +131,10 @@ fn step(tree: &mut Tree, model: &mut Model, h: &TxnHeader, txn: &Txn) {
     assert!(changes.all.iter().all(|c| c.zxid == h.zxid));
 }
 
-/// A snapshot under way: its bytes so far, and what the tree was at its begin.
+/// A snapshot in progress: its cursor, its output so far, and the nodes and digest of the tree when it began.
 type Open = (SnapshotCursor, Vec<u8>, BTreeMap<String, Plain>, i64);
 
-/// What a snapshot's bytes contain.
+/// Loads the output of a snapshot into a new tree.
 pub(super) fn decode(cursor: &SnapshotCursor, bytes: &[u8]) -> Tree {
     let mut head = Vec::new();
     cursor.encode_head(&[(5, 4000)], &mut head);
@@ -152,7 +155,7 @@ pub(super) fn decode(cursor: &SnapshotCursor, bytes: &[u8]) -> Tree {
     builder.finish(cursor.zxid()).unwrap()
 }
 
-/// Nodes without what a load counts anew.
+/// Clears the data of quota usage nodes, because loading a snapshot recomputes it.
 fn without_usage(mut nodes: BTreeMap<String, Plain>) -> BTreeMap<String, Plain> {
     for (path, node) in &mut nodes {
         if path.ends_with(STATS_NAME) {
@@ -248,8 +251,8 @@ proptest! {
     }
 }
 
-/// Admits a transaction as a leader would: only what is valid now, with the versions of
-/// now; applies it and gives the log's entry.
+/// Validates a transaction as a leader would, fills in the current versions, and applies it. Returns the log
+/// entry, or `None` if the transaction is not valid for the current tree.
 fn commit(tree: &mut Tree, zxid: &mut i64, session: i64, txn: &Txn) -> Option<(TxnHeader, Txn)> {
     let (kind, txn) = admit(tree, session, txn)?;
     *zxid += 1;
@@ -306,8 +309,8 @@ fn admit_create(tree: &Tree, c: &mut CreateTxn) -> Option<()> {
     Some(())
 }
 
-/// Java's way to write a snapshot: each node as it is when its turn comes, its children
-/// by the names it has then.
+/// Simulates ZooKeeper's fuzzy snapshots: each node is written with the contents and children that it has
+/// when the traversal reaches it.
 struct Fuzzy {
     builder: TreeBuilder,
     open: Vec<String>,

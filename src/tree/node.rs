@@ -1,29 +1,29 @@
-//! One znode as it lies in memory, and its number.
+//! The in-memory representation of a znode, and its ID.
 //!
 //! # Invariants
 //!
-//! * A node is at most [`NODE_BYTES`] bytes; its name and data lie in the payload slab.
-//! * The number of a live node is stable; number 0 is the root.
+//! * A node takes at most [`NODE_BYTES`] bytes. Its name and data are stored separately, in the payload
+//!   allocator.
+//! * A node keeps its ID until it is deleted. The root has ID 0.
 
 use super::payload::Place;
 use crate::types::StatPersisted;
 
-/// Bound of a node's size, bytes: a million nodes are 96 MB before names and data.
+/// Maximum size of a [`Node`], in bytes. A million nodes take 96 MB, not counting names and data.
 const NODE_BYTES: usize = 96;
-/// The root's number.
+/// The ID of the root node.
 pub(super) const ROOT: u32 = 0;
-/// "No list of children".
+/// The value of `Node::children` for a node without children.
 pub(super) const NONE: u32 = u32::MAX;
-/// Data length of null data.
+/// The value of `Node::data_len` for null data.
 const NULL: u32 = u32::MAX;
 
-/// A znode's number: valid until the node is deleted, so never kept beyond the read
-/// lock under which it was found.
+/// Identifies a znode within a tree. The ID may be reused once the node is deleted, so it must not be used to
+/// access the node after the read lock under which it was obtained has been released.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, PartialOrd, Ord)]
 pub struct NodeId(pub(super) u32);
 
-/// A znode. The fields of its stat stand here one by one: as a nested struct they
-/// would cost four bytes of padding.
+/// A znode. The stat fields are inlined, because a nested struct would add four bytes of padding.
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) czxid: i64,
@@ -35,28 +35,29 @@ pub(super) struct Node {
     pub(super) version: i32,
     pub(super) cversion: i32,
     pub(super) aversion: i32,
-    /// Number of the parent; the root's is its own.
+    /// ID of the parent. The root is its own parent.
     pub(super) parent: u32,
-    /// Place in the parent's list of children.
+    /// Index of this node in its parent's child list.
     pub(super) position: u32,
-    /// Number of the list of children, [`NONE`] without children.
+    /// Index of this node's child list in the store, or [`NONE`] if it has no children.
     pub(super) children: u32,
     /// Slot in the ACL table.
     pub(super) acl: u32,
-    /// [`super::digest::of`] it as it is; 0 when digests are off or the node is outside of them.
+    /// The node's current digest (see [`super::digest::of`]). It is unused if digests are disabled or the
+    /// node is excluded.
     pub(super) digest: u32,
     slot: u32,
     name_len: u32,
     data_len: u32,
     class: u8,
-    /// Outside of the digest?
+    /// Whether the node is excluded from the tree digest.
     pub(super) excluded: bool,
 }
 
 const _: () = assert!(size_of::<Node>() <= NODE_BYTES);
 
 impl Node {
-    /// A node without data, name and relatives.
+    /// Creates a node with the given stat. The store fills in its name, data and parent when it is attached.
     pub(super) fn new(stat: &StatPersisted) -> Node {
         let mut node = Node {
             czxid: 0,
@@ -107,7 +108,8 @@ impl Node {
         Place { class: self.class, slot: self.slot }
     }
 
-    /// Where name and data lie from now on; `None` is null data.
+    /// Records where the name and data are stored and how long they are. A `data_len` of `None` means null
+    /// data.
     pub(super) fn set_payload(&mut self, place: Place, name_len: usize, data_len: Option<usize>) {
         (self.class, self.slot) = (place.class, place.slot);
         self.name_len = name_len as u32;
@@ -118,12 +120,12 @@ impl Node {
         self.name_len as usize
     }
 
-    /// `None` is null data.
+    /// Returns the length of the data, or `None` if the data is null.
     pub(super) fn data_len(&self) -> Option<usize> {
         if self.data_len == NULL { None } else { Some(self.data_len as usize) }
     }
 
-    /// Bytes of name and data.
+    /// Returns the combined length of the name and the data, in bytes.
     #[inline]
     pub(super) fn payload_len(&self) -> usize {
         self.name_len() + self.data_len().unwrap_or(0)

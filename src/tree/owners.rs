@@ -1,10 +1,10 @@
-//! Nodes that somebody or something will delete: ephemerals by session, containers,
-//! nodes with a time to live.
+//! An index of the nodes that are deleted automatically: ephemerals (by session), containers and TTL nodes.
 //!
 //! # Invariants
 //!
-//! * A live node stands here exactly as its owner field says ([`Owner`]).
-//! * Everything iterates in order of sessions and node numbers: same history, same order.
+//! * Each live node is indexed according to its decoded owner field ([`Owner`]). Persistent nodes are not
+//!   indexed.
+//! * Iteration is ordered by session ID and node ID, so the same history always gives the same order.
 
 use crate::types::Owner;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +59,8 @@ impl Owners {
         self.ephemerals.get(&session).into_iter().flatten().copied()
     }
 
-    /// Session and node of all ephemerals, from these on.
+    /// Returns the (session ID, node ID) pairs of all ephemerals in ascending order, starting at the given
+    /// pair.
     pub(super) fn ephemerals_from(&self, (first, id): (i64, u32)) -> impl Iterator<Item = (i64, u32)> + '_ {
         self.ephemerals.range(first..).flat_map(move |(&session, nodes)| {
             nodes.range(if session == first { id } else { 0 }..).map(move |&id| (session, id))

@@ -1,35 +1,37 @@
-//! Where names and data lie: byte strings in slots of fitting size.
+//! A slab allocator for the names and data of znodes.
 //!
-//! A name and its data are one byte string. Strings up to [`SMALL_MAX`] bytes live in
-//! slots of a size class, many slots to a chunk of bytes; longer ones have a box each.
-//! A slot costs no header: what is known of it (class, number, length) is in its node.
+//! A node's name and data are stored together as one byte string, its *payload*. A payload of up to
+//! [`SMALL_MAX`] bytes is rounded up to a size class and stored in a slot of a chunk that belongs to that
+//! class. A longer payload gets its own heap allocation. Slots have no header, because the node records the
+//! class, the slot number and the length.
 //!
 //! # Invariants
 //!
-//! * A chunk whose last slot is freed gives its memory back, but one per class.
-//! * A free slot of a chunk holds the number of the next free one in its first two bytes.
+//! * A chunk's memory is freed when its last slot is freed, unless it is the only open chunk of its class.
+//! * The free slots of a chunk form a linked list: the first two bytes of each hold the index of the next.
 
-/// Longest string in a slot of a class.
+/// Length of the longest payload that is stored in a slot, in bytes.
 pub(super) const SMALL_MAX: usize = 2048;
-/// Class of strings of length 0: they lie nowhere.
+/// The class of empty payloads, which need no storage.
 const NOTHING: u8 = 0;
-/// Class of strings with a box of their own.
+/// The class of payloads that have their own heap allocation.
 const BOXED: u8 = 255;
-/// Number of the last size class.
+/// The largest size class.
 const LAST: u8 = 112;
-/// Aim of a chunk's size, bytes.
+/// Maximum size of a chunk, in bytes. A chunk may be smaller, because its number of slots is a power of two.
 const CHUNK_BYTES: usize = 64 * 1024;
-/// "No slot" in a chunk's free list.
+/// Marks the end of a chunk's free list.
 const NONE: u16 = u16::MAX;
 
-/// The place of a string.
+/// The location of a payload: its size class, and its slot number within that class.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Place {
     pub(super) class: u8,
     pub(super) slot: u32,
 }
 
-/// The class for strings of `len` bytes: steps of 4, 16, 32, 64 bytes.
+/// Returns the size class for a payload of `len` bytes. The classes are 4 bytes apart for short payloads, and
+/// 16, 32 or 64 bytes apart for longer ones.
 fn class_of(len: usize) -> u8 {
     let class = match len {
         0 => 0,
@@ -42,7 +44,7 @@ fn class_of(len: usize) -> u8 {
     class as u8
 }
 
-/// Bytes of a slot of `class` (1..=[`LAST`]).
+/// Returns the slot size of `class` in bytes. `class` must not exceed [`LARGEST_CLASS`].
 fn size_of_class(class: u8) -> usize {
     let c = usize::from(class);
     match class {
@@ -56,11 +58,14 @@ fn size_of_class(class: u8) -> usize {
 #[derive(Debug)]
 struct Chunk {
     bytes: Box<[u8]>,
+    /// Number of slots currently in use.
     live: u16,
-    /// Slots that were ever handed out; those above are free without being listed.
+    /// Number of slots that have ever been allocated. The slots from this index on are free, but are not in
+    /// the free list.
     used: u16,
+    /// The first slot of the free list, or [`NONE`].
     free: u16,
-    /// In its class's list of open chunks?
+    /// Whether the chunk is in the `open` list of its class.
     listed: bool,
 }
 
@@ -73,13 +78,13 @@ impl Chunk {
 #[derive(Debug)]
 struct Class {
     size: usize,
-    /// Slots of a chunk, as a power of two.
+    /// Base-2 logarithm of the number of slots per chunk.
     shift: u32,
     chunks: Vec<Chunk>,
-    /// Every chunk with memory and a free slot, each once; full and vacant ones may
-    /// still stand here and are struck when they come up.
+    /// The chunks to allocate from. Every allocated chunk with a free slot appears here exactly once. Chunks
+    /// that have become full or vacant are removed lazily, by `open_chunk`.
     open: Vec<u32>,
-    /// Numbers of chunks that gave their memory back.
+    /// Indexes of chunks whose memory has been freed, available for reuse.
     vacant: Vec<u32>,
 }
 
@@ -111,7 +116,7 @@ impl Class {
         number << self.shift | u32::from(slot)
     }
 
-    /// A chunk with a free slot.
+    /// Returns the index of a chunk with a free slot, allocating a new chunk if necessary.
     fn open_chunk(&mut self) -> u32 {
         let slots = self.slots();
         while let Some(&number) = self.open.last() {
@@ -150,6 +155,8 @@ impl Class {
             chunk.listed = true;
             self.open.push(number);
         }
+        // Keep the last open chunk even if it is empty, so that alternating creates and deletes do not
+        // allocate and free a chunk each time.
         if chunk.live == 0 && self.open.len() > 1 {
             chunk.bytes = Box::default();
             (chunk.used, chunk.free) = (0, NONE);
@@ -158,10 +165,10 @@ impl Class {
     }
 }
 
-/// All strings of a tree.
+/// The payloads of all nodes of a tree.
 #[derive(Debug)]
 pub(super) struct Payloads {
-    /// One per class: an array, so that a read needs no step through a vector.
+    /// One entry per size class. This is an array rather than a `Vec` to save an indirection on every read.
     classes: [Class; LAST as usize + 1],
     boxed: Vec<Box<[u8]>>,
     boxed_free: Vec<u32>,
@@ -176,7 +183,7 @@ impl Payloads {
         }
     }
 
-    /// Stores `head` followed by `tail`.
+    /// Stores the concatenation of `head` and `tail`, and returns its location.
     pub(super) fn store(&mut self, head: &[u8], tail: &[u8]) -> Place {
         let len = head.len() + tail.len();
         let class = class_of(len);
@@ -210,13 +217,13 @@ impl Payloads {
         }
     }
 
-    /// Would a string of `len` bytes lie in the same place as one of `old` bytes?
+    /// Returns whether a payload of `old` bytes can be overwritten in place with one of `len` bytes.
     pub(super) fn fits(old: usize, len: usize) -> bool {
         let class = class_of(len);
         class == class_of(old) && (class != BOXED || old == len)
     }
 
-    /// The string of `len` bytes at a place.
+    /// Returns the payload at `place`, whose length must be `len`.
     #[inline]
     pub(super) fn get(&self, place: Place, len: usize) -> &[u8] {
         match place.class {
@@ -242,7 +249,7 @@ impl Payloads {
         }
     }
 
-    /// Gives a place back.
+    /// Frees the payload at `place`.
     pub(super) fn free(&mut self, place: Place) {
         match place.class {
             NOTHING => {}
@@ -254,7 +261,7 @@ impl Payloads {
         }
     }
 
-    /// Bytes of chunks and boxes that are held, for tests and measurements.
+    /// Returns the bytes currently allocated for chunks and boxed payloads.
     #[cfg(test)]
     pub(super) fn held(&self) -> usize {
         let chunks: usize = self.classes.iter().flat_map(|c| &c.chunks).map(|c| c.bytes.len()).sum();

@@ -1,32 +1,33 @@
-//! Quotas: the texts of limits and usage (`StatsTrack`), and which paths have limits (`PathTrie`).
+//! Quota accounting: parses limits and usage (ZooKeeper's `StatsTrack`) and tracks which paths have a quota
+//! (`PathTrie`).
 //!
-//! Limits of `/a` stand in the data of `/zookeeper/quota/a/zookeeper_limits`, usage in
-//! `zookeeper_stats` beside it. Usage is kept by every server for itself, as data
-//! without version, zxid or event.
+//! The limits for `/a` are stored as text in `/zookeeper/quota/a/zookeeper_limits`, and the current usage in
+//! its sibling `zookeeper_stats`. Each server updates the usage node on its own. Such an update does not
+//! change the node's version or mzxid, and triggers no watches.
 //!
 //! # Invariants
 //!
-//! * One quota counts a change: the nearest at or above it.
-//! * A text that nobody can read counts as "no limit", never as an error.
+//! * A change counts towards one quota only: that of the node itself or of its nearest ancestor that has one.
+//! * A limit that cannot be parsed means "no limit", never an error.
 
 use super::Tree;
 use super::node::ROOT;
 use crate::types::path;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Where limits and usage stand.
+/// Root of the subtree that stores quota limits and usage.
 pub const QUOTA_PATH: &str = "/zookeeper/quota";
-/// Name of the node with the limits.
+/// Name of the node that holds the limits of a quota.
 pub const LIMITS_NAME: &str = "zookeeper_limits";
-/// Name of the node with the usage.
+/// Name of the node that holds the usage of a quota.
 pub const STATS_NAME: &str = "zookeeper_stats";
 
-/// A text of limits or usage: numbers by key, -1 or absent for none.
+/// The parsed contents of a limits or usage node. A value that is -1 or missing means "not set".
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct StatsTrack(BTreeMap<String, i64>);
 
 impl StatsTrack {
-    /// Reads `count=1,bytes=2=;countHardLimit=3`. Unreadable pairs are skipped.
+    /// Parses text such as `count=1,bytes=2=;countHardLimit=3`. Malformed pairs are skipped.
     pub(super) fn parse(data: &[u8]) -> StatsTrack {
         let text = String::from_utf8_lossy(data);
         let mut numbers = BTreeMap::new();
@@ -63,7 +64,8 @@ impl StatsTrack {
         self.0.insert("bytes".to_owned(), b);
     }
 
-    /// The text; the `=` before further keys is what readers of 3.4 stumble over otherwise.
+    /// Formats the values as ZooKeeper does. If further keys follow `bytes`, an extra `=` is written before
+    /// them, because ZooKeeper 3.4 could not parse the `bytes` value otherwise.
     pub(super) fn text(&self) -> String {
         let mut text = format!("count={},bytes={}", self.count(), self.bytes());
         let mut first = true;
@@ -77,12 +79,14 @@ impl StatsTrack {
         text
     }
 
-    /// Limit of nodes: is it hard, and how many. Hard replaces soft when it is set.
+    /// Returns the limit on the number of nodes as (is hard, limit). A hard limit takes precedence over a
+    /// soft one.
     fn count_limit(&self) -> (bool, i64) {
         hard_or_soft(self.get("countHardLimit"), self.count())
     }
 
-    /// Limit of bytes: is it hard, and how many.
+    /// Returns the limit on the bytes of data as (is hard, limit). A hard limit takes precedence over a soft
+    /// one.
     fn byte_limit(&self) -> (bool, i64) {
         hard_or_soft(self.get("byteHardLimit"), self.bytes())
     }
@@ -92,7 +96,7 @@ fn hard_or_soft(hard: i64, soft: i64) -> (bool, i64) {
     if hard > -1 { (true, hard) } else { (false, soft) }
 }
 
-/// The paths that have limits.
+/// The set of paths that have a quota.
 #[derive(Debug, Default)]
 pub(super) struct QuotaPaths(BTreeSet<String>);
 
@@ -107,7 +111,8 @@ impl QuotaPaths {
         self.0.remove(path);
     }
 
-    /// The nearest path with limits at or above `path`; the root has none.
+    /// Returns `path` if it has a quota, or else its nearest ancestor that has one. The root cannot have a
+    /// quota.
     pub(super) fn nearest<'p>(&self, path: &'p str) -> Option<&'p str> {
         if self.0.is_empty() {
             return None;
@@ -123,7 +128,7 @@ impl QuotaPaths {
     }
 }
 
-/// What is exceeded.
+/// The quantity that a quota limits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum QuotaKind {
     /// Number of nodes.
@@ -132,40 +137,47 @@ pub enum QuotaKind {
     Bytes,
 }
 
-/// A change that would go beyond a quota.
+/// Describes a quota limit that a change would exceed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QuotaExceeded {
-    /// The path that has the limits.
+    /// The path on which the quota is set.
     pub quota_path: String,
-    /// First component of the changed path, for the per-namespace metric.
+    /// The first component of the changed path, which labels the per-namespace metric.
     pub namespace: String,
-    /// Nodes or bytes.
+    /// Whether the limit is on nodes or on bytes.
     pub kind: QuotaKind,
-    /// Hard limits refuse, soft ones are only logged.
+    /// Whether the limit is hard. Exceeding a hard limit rejects the change; exceeding a soft limit is only
+    /// logged.
     pub hard: bool,
-    /// Usage after the change.
+    /// The usage that the change would result in.
     pub usage: i64,
     pub limit: i64,
 }
 
-/// Sums of one namespace, for the `quota_*_per_namespace` gauges; absent when no node carries them.
+/// The quota totals of one namespace, for the `quota_*_per_namespace` gauges. A field is `None` if the
+/// namespace has no quota node of that type.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct QuotaSums {
-    /// (nodes, bytes) of the limits, hard before soft, -1 for none.
+    /// The summed limits as (nodes, bytes). Each quota contributes its hard limit if it has one, or else its
+    /// soft limit, or else -1.
     pub limits: Option<(i64, i64)>,
-    /// (nodes, bytes) in use.
+    /// The summed usage as (nodes, bytes).
     pub usage: Option<(i64, i64)>,
 }
 
-/// The path that the node's parent keeps a quota for, when it lies in the quota subtree.
+/// Maps a path in the quota subtree to the path that it describes, such as `/zookeeper/quota/a` to `/a`.
+/// Returns `None` for paths outside the quota subtree.
 pub(super) fn quota_of(parent: &str) -> Option<&str> {
     let rest = parent.strip_prefix(QUOTA_PATH)?;
     if rest.is_empty() || rest.starts_with('/') { Some(rest) } else { None }
 }
 
 impl Tree {
-    /// Every limit, soft and hard, that a change would go beyond: nodes, then bytes. `bytes_diff` is the change of data
-    /// length, `count_diff` 1 for a create and 0 for a set. Only what is applied counts, as in ZooKeeper.
+    /// Returns the soft and hard limits that a change to `path` would exceed, the node limit before the byte
+    /// limit.
+    ///
+    /// `bytes_diff` is the change in data length. `count_diff` is 1 for a create and 0 for a `setData`. As in
+    /// ZooKeeper, the check considers only applied transactions, not writes that are still in flight.
     pub fn quota_excess(&self, path: &str, bytes_diff: i64, count_diff: i64) -> Vec<QuotaExceeded> {
         let mut found = Vec::new();
         let Some(quota_path) = self.quotas.nearest(path) else { return found };
@@ -193,7 +205,7 @@ impl Tree {
         found
     }
 
-    /// Limits and usage summed by namespace, in order of namespaces.
+    /// Returns the limits and usage summed per namespace (the first component of a path).
     pub fn quota_sums(&self) -> BTreeMap<String, QuotaSums> {
         let mut sums: BTreeMap<String, QuotaSums> = BTreeMap::new();
         for (id, quota_path) in self.quota_leaves() {
@@ -214,7 +226,7 @@ impl Tree {
         sums
     }
 
-    /// The childless limits and usage nodes, each with the path it is about.
+    /// Returns the ID of each childless limits or usage node, with the path that it describes.
     fn quota_leaves(&self) -> Vec<(u32, String)> {
         let mut leaves = Vec::new();
         let Some(top) = self.find_raw(QUOTA_PATH) else { return leaves };
@@ -231,19 +243,20 @@ impl Tree {
         leaves
     }
 
-    /// After a node came into being: new limits take effect, new usage is counted.
+    /// Updates quotas after a node was created. A new limits node activates its quota, and a new usage node
+    /// is filled in with the current usage.
     pub(super) fn quota_created(&mut self, parent: &str, name: &str) {
         let Some(about) = quota_of(parent) else { return };
         if name == LIMITS_NAME {
             self.quotas.insert(about);
         } else if name == STATS_NAME {
-            // The tree's running totals make this independent of the size of the subtree.
+            // The store keeps running totals, so this does not have to walk the subtree.
             let usage = self.usage(about).unwrap_or_default();
             self.write_usage(about, usage.znodes as i64, usage.bytes as i64);
         }
     }
 
-    /// After a node went: its limits end.
+    /// Updates quotas after a node was deleted. Deleting a limits node deactivates its quota.
     pub(super) fn quota_deleted(&mut self, path: &str) {
         if let Some(parent) = path.strip_suffix(LIMITS_NAME).and_then(|parent| parent.strip_suffix('/'))
             && let Some(about) = quota_of(parent)
@@ -252,7 +265,7 @@ impl Tree {
         }
     }
 
-    /// Counts a change of `path` in the usage of its quota, if it has one.
+    /// Adds `count` nodes and `bytes` bytes to the usage of the quota that covers `path`, if there is one.
     pub(super) fn quota_changed(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(quota_path) = self.quotas.nearest(path) else { return };
         let Some(id) = self.find_raw(&format!("{QUOTA_PATH}{quota_path}/{STATS_NAME}")) else { return };
@@ -261,7 +274,7 @@ impl Tree {
         self.set_usage(id, &track);
     }
 
-    /// Counts the nodes and bytes at and below `path` anew and writes them into its usage node.
+    /// Recomputes the usage of the subtree at `path` by walking it, and stores the result in the usage node.
     fn count_usage(&mut self, path: &str) {
         let (mut count, mut bytes) = (0i64, 0i64);
         let mut open: Vec<u32> =
@@ -285,7 +298,7 @@ impl Tree {
         self.store.set_data(id, Some(track.text().as_bytes()));
     }
 
-    /// After a load: all limits take effect, all their usage is counted anew.
+    /// Activates all quotas and recomputes their usage. Called after a snapshot has been loaded.
     pub(super) fn setup_quotas(&mut self) {
         for (id, about) in self.quota_leaves() {
             if self.store.name(id) == LIMITS_NAME.as_bytes() {

@@ -1,9 +1,7 @@
-//! Nodes in the order of a size, so that the largest ones are known without a walk.
+//! An index of nodes ordered by size, used to report the largest ones without walking the tree.
 //!
-//! # Invariants
-//!
-//! * Sizes count in steps of [`SIZE_STEP`]. A node below one step is not listed, and a change within a step costs one
-//!   comparison.
+//! Sizes are rounded down to a multiple of [`SIZE_STEP`] to keep updates cheap. Nodes smaller than one step
+//! are not indexed at all, and a change that stays within the same step costs only a comparison.
 
 use crate::limits::SIZE_STEP;
 use std::collections::BTreeSet;
@@ -12,7 +10,8 @@ use std::collections::BTreeSet;
 pub(super) struct SizeIndex(BTreeSet<(u64, u32)>);
 
 impl SizeIndex {
-    /// A node that comes or goes has the size 0 before or afterwards.
+    /// Records that the size of node `id` has changed. Pass 0 as `from` for a new node, and 0 as `to` for a
+    /// deleted one.
     #[inline]
     pub fn resize(&mut self, id: u32, from: u64, to: u64) {
         let (from, to) = (from / SIZE_STEP, to / SIZE_STEP);
@@ -22,7 +21,7 @@ impl SizeIndex {
         }
     }
 
-    /// The largest first; within a step in no order that means anything.
+    /// Returns the node IDs, largest node first. Nodes within the same size step are in no particular order.
     pub fn largest(&self) -> impl Iterator<Item = u32> + '_ {
         self.0.iter().rev().map(|(_, id)| *id)
     }

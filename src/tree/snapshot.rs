@@ -1,19 +1,24 @@
-//! A view of one moment, read in chunks beside traffic.
+//! Point-in-time snapshots that are serialized in chunks while transactions continue to be applied.
 //!
-//! [`Tree::begin_snapshot`] copies no node and no ACL. From then on the
-//! first change of a node that the snapshot has yet to write, keeps the node's image until it
-//! is written; a deleted node stays, out of the tree, as a zombie that its parent's list names; a
-//! node made later is recognised by its number.
+//! [`Tree::begin_snapshot`] copies no nodes and no ACLs. Instead, later transactions preserve whatever the
+//! snapshot has not written yet:
+//!
+//! * When such a node is first modified, its old state is saved as a *pre-image*.
+//! * When such a node is deleted, it is detached from the tree but stays in memory as a *zombie*, recorded
+//!   under the ID of its parent.
+//! * A node created after the snapshot began is skipped. It is recognized by its ID, which is at or above the
+//!   snapshot's *barrier*.
 //!
 //! # Invariants
 //!
-//! * What the chunks contain is the tree at the begin, whatever was applied between them.
-//! * Parents come before their children.
-//! * A list of children is read in portions from its end. A deletion only moves the last child forward, so none is
-//!   missed; one that comes up twice is recognised as written.
-//! * Numbers below a snapshot's barrier belong to nodes of its moment until it ends.
-//! * Nothing is kept of a node that every snapshot has written, and nothing of an ended snapshot for long: its rests
-//!   are freed by a bounded number of steps with each transaction.
+//! * The output is the tree as it was when the snapshot began, regardless of what is applied between chunks.
+//! * A parent is written before its children.
+//! * A child list is read in batches from back to front. Deleting a child only moves the last child towards
+//!   the front, so no child is missed. A child that is encountered twice is skipped, because it is already
+//!   marked as written.
+//! * No node ID below a snapshot's barrier is reused until that snapshot ends.
+//! * A pre-image is freed as soon as every snapshot that needs it has written it. Whatever remains when a
+//!   snapshot ends is either handed to the caller to drop, or freed by later transactions in bounded steps.
 
 use super::Tree;
 use super::acl::{AclList, AclSlots};
@@ -30,11 +35,14 @@ use std::collections::btree_map::IntoIter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Rests of ended snapshots that one transaction frees.
+/// Maximum number of cleanup steps that one transaction performs for snapshots that have ended. A step frees
+/// at most one zombie or pre-image.
 const FREED_AT_ONCE: usize = 64;
 
-/// The nodes that a snapshot has written, a bit each. Its reader sets them under the tree's read lock, and changes look
-/// at them under the write lock.
+/// A bitmap of the nodes that a snapshot has written, indexed by node ID.
+///
+/// The snapshot thread sets bits while it holds only the tree's read lock, which is why they are atomic.
+/// Transactions test them under the write lock, so the lock provides all the ordering that is needed.
 #[derive(Debug)]
 struct Written(Vec<AtomicU64>);
 
@@ -52,49 +60,53 @@ impl Written {
     }
 }
 
-/// One snapshot under way, on the tree's side. Its maps are B-trees, because a hash table moves all entries when it grows.
+/// The tree's state for one snapshot in progress. The maps are B-trees, because growing a hash table would
+/// move all its entries within a single transaction.
 #[derive(Debug)]
 struct Active {
+    /// Identifies the matching [`SnapshotCursor`], by pointer equality.
     identity: Arc<()>,
-    /// Nodes from this number on are younger.
+    /// Nodes with this ID or a higher one were created after the snapshot began.
     barrier: u32,
     written: Written,
-    /// Shared with the other snapshots of a moment when the node was the same.
+    /// Pre-images by node ID. Snapshots that need the same state of a node share one pre-image.
     images: Mutex<BTreeMap<u32, Arc<Image>>>,
-    /// Deleted nodes by their parent's number.
+    /// The IDs of deleted nodes that the snapshot still needed, by the ID of their parent.
     zombies: BTreeMap<u32, Vec<u32>>,
 }
 
 impl Active {
-    /// Does it still need the node as it is?
+    /// Returns whether the node belongs to this snapshot and has not been written yet.
     fn needs(&self, id: u32) -> bool {
         id < self.barrier && !self.written.has(id)
     }
 }
 
-/// What an ended snapshot leaves to be freed.
+/// The zombies and pre-images of a snapshot that has ended, waiting to be freed.
 #[derive(Debug)]
 struct Rest {
     zombies: IntoIter<u32, Vec<u32>>,
-    /// Those of one parent.
+    /// The zombies of one parent, which are being freed now.
     some: Vec<u32>,
     images: Option<IntoIter<u32, Arc<Image>>>,
 }
 
-/// All snapshots under way.
+/// The tree's state for all snapshots, both those in progress and those awaiting cleanup.
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
     active: Vec<Active>,
     data: Mutex<ImageData>,
-    /// How many snapshots need a zombie, where it is more than one.
+    /// Reference counts of the zombies that more than one snapshot holds.
     shared: BTreeMap<u32, usize>,
     rests: Vec<Rest>,
 }
 
-/// A snapshot under way, on its reader's side. Must be given back to [`Tree::end_snapshot`]:
-/// until then the tree keeps what it needs.
+/// The position of a snapshot in progress, held by the code that writes it out.
+///
+/// The cursor must be passed to [`Tree::end_snapshot`]. Until then, the tree keeps preserving old nodes for
+/// it.
 #[derive(Debug)]
-#[must_use = "a snapshot that is begun must be ended"]
+#[must_use = "a snapshot must be ended with `Tree::end_snapshot`"]
 pub struct SnapshotCursor {
     identity: Arc<()>,
     zxid: Zxid,
@@ -107,7 +119,8 @@ pub struct SnapshotCursor {
     nodes: u64,
 }
 
-/// What an ended snapshot had kept; nothing to do with it but to drop it.
+/// Memory left over from a snapshot that has ended. Drop it after releasing the tree's lock, because freeing
+/// it can be slow.
 #[derive(Debug)]
 pub struct Leftovers {
     _data: ImageData,
@@ -116,25 +129,28 @@ pub struct Leftovers {
     _cursor: SnapshotCursor,
 }
 
-/// A parent whose children are being written.
+/// One level of the depth-first traversal: a parent whose children are being written.
 #[derive(Debug)]
 struct Level {
     parent: u32,
     path_len: usize,
+    /// The children that have been copied from the child list but not visited yet.
     portion: std::vec::IntoIter<u32>,
-    /// Positions below this one in its list of children are not read yet.
+    /// The positions below this index in the parent's child list have not been read yet.
     living: usize,
-    /// How many of its zombies are read.
+    /// Number of the parent's zombies that have been visited.
     zombies: usize,
 }
 
 impl Level {
-    /// The next child. Zombies come last, because a living child may still become one.
+    /// Returns the next child to visit. Zombies come last, because a live child may still become a zombie
+    /// while the list is being read.
     fn next(&mut self, store: &Store, active: &Active) -> Option<u32> {
         if let Some(id) = self.portion.next() {
             return Some(id);
         }
         let living = store.children(self.parent);
+        // The list may have shrunk since the previous batch.
         let end = self.living.min(living.len());
         self.living = end.saturating_sub(SNAPSHOT_CHILDREN_AT_ONCE);
         self.portion = Vec::from(&living[self.living..end]).into_iter();
@@ -147,22 +163,25 @@ impl Level {
 }
 
 impl SnapshotCursor {
-    /// Last zxid of the view: it names the file.
+    /// Returns the zxid of the last transaction that the snapshot includes. The snapshot file is named after
+    /// it.
     pub fn zxid(&self) -> Zxid {
         self.zxid
     }
 
-    /// Zxid and digest for the trailer; `None` before the first transaction or without digests.
+    /// Returns the zxid and digest for the snapshot's trailer. Returns `None` if digests are disabled or no
+    /// transaction has been applied.
     pub fn digest(&self) -> Option<(Zxid, i64)> {
         self.digest
     }
 
-    /// The ACL table of that moment.
+    /// Returns the ACL table as it was when the snapshot began.
     pub fn acls(&self) -> impl Iterator<Item = (i64, &AclList)> {
         self.acls.iter()
     }
 
-    /// Appends what stands before the nodes: sessions (id, time-out in ms) and the ACL table.
+    /// Encodes the part of a snapshot that precedes the nodes: the sessions, given as (ID, timeout in
+    /// milliseconds), and the ACL table.
     pub fn encode_head<S: Sink + ?Sized>(&self, sessions: &[(i64, i32)], out: &mut S) {
         let mut acls: Vec<_> = self.acls().map(|(id, list)| (id, &**list)).collect();
         if mutant::on("snapshot-lacks-acl") {
@@ -171,22 +190,24 @@ impl SnapshotCursor {
         encode_head(sessions, &acls, out);
     }
 
-    /// Nodes written so far.
+    /// Returns the number of nodes written so far.
     pub fn nodes(&self) -> u64 {
         self.nodes
     }
 
-    /// Has every node been written, and the end mark? False as well when the tree was
-    /// replaced under way: then the file must be thrown away.
+    /// Returns whether all nodes and the end marker have been written.
+    ///
+    /// If the tree is replaced while the snapshot is in progress, [`Tree::snapshot_chunk`] stops early and
+    /// this stays `false`. The caller must then discard the file.
     pub fn is_complete(&self) -> bool {
         self.complete
     }
 }
 
 impl Tree {
-    /// Opens a view of this moment. Several may be open at once.
+    /// Starts a snapshot of the current state. Several snapshots may be in progress at once.
     pub fn begin_snapshot(&mut self) -> SnapshotCursor {
-        assert!(self.is_whole(), "a snapshot begins in the middle of a transaction");
+        assert!(self.is_whole(), "a snapshot was started in the middle of a transaction");
         let barrier = self.store.set_barrier();
         let identity = Arc::new(());
         self.snapshots.active.push(Active {
@@ -210,19 +231,21 @@ impl Tree {
         }
     }
 
-    /// Appends encoded nodes until `budget_bytes` are reached, then the end mark after the
-    /// last one. True while there is more.
+    /// Appends about `budget_bytes` of encoded nodes to `out`, and the end marker after the last node.
+    /// Returns whether there is more to write.
     pub fn snapshot_chunk(
         &self,
         cursor: &mut SnapshotCursor,
         budget_bytes: usize,
         out: &mut Vec<u8>,
     ) -> bool {
+        // If the cursor is unknown, it belongs to a tree that this one has replaced.
         let Some(active) = self.snapshots.active.iter().find(|a| Arc::ptr_eq(&a.identity, &cursor.identity))
         else {
             return false;
         };
-        // A child that is skipped counts as a byte.
+        // Charge one byte of the budget for each skipped child, so that a long run of them cannot keep the
+        // lock held indefinitely.
         let (start, mut skipped) = (out.len(), 0);
         if !cursor.started {
             cursor.started = true;
@@ -252,7 +275,8 @@ impl Tree {
         true
     }
 
-    /// Writes the node of `cursor.path` and opens its level.
+    /// Encodes node `id` under the path `cursor.path`, using its pre-image if it has one. If the node has
+    /// children, pushes a traversal frame for them.
     fn write_node(&self, active: &Active, cursor: &mut SnapshotCursor, id: u32, out: &mut Vec<u8>) {
         let node = self.store.node(id);
         let image = active.images.lock().remove(&id);
@@ -263,6 +287,8 @@ impl Tree {
         };
         let path = std::str::from_utf8(&cursor.path)
             .map_or_else(|_| text(cursor.path.clone()).into(), std::borrow::Cow::from);
+        // Resolve the slot in the snapshot's own copy of the ACL table, because the live table may have
+        // reused it.
         let acl = cursor.acls.id(slot);
         encode_node(&SnapshotNode { path: &path, data, acl, stat }, out);
         if let (Some(image), Some(kept)) = (image, &mut kept) {
@@ -277,8 +303,8 @@ impl Tree {
         }
     }
 
-    /// Ends a snapshot, complete or not. What is returned is only memory: drop it when the
-    /// lock around the tree is gone. Zombies are freed piecemeal by later transactions.
+    /// Ends a snapshot, whether or not it is complete. Drop the returned value after releasing the tree's
+    /// lock. The snapshot's zombies are freed gradually by later transactions.
     pub fn end_snapshot(&mut self, cursor: SnapshotCursor) -> Leftovers {
         let s = &mut self.snapshots;
         let at = s.active.iter().position(|a| Arc::ptr_eq(&a.identity, &cursor.identity));
@@ -289,7 +315,8 @@ impl Tree {
         s.rests.push(Rest { zombies: ended.zombies.into_iter(), some: Vec::new(), images });
         left._written = Some(ended.written);
         if s.active.is_empty() {
-            // Nobody needs any image: they go at once, outside of the lock.
+            // No snapshot needs a pre-image any more, so hand all of them to the caller, who frees them
+            // outside the lock.
             left._data = std::mem::take(s.data.get_mut());
             left._images = s.rests.iter_mut().filter_map(|rest| rest.images.take()).collect();
             self.store.lift_barrier();
@@ -297,7 +324,8 @@ impl Tree {
         left
     }
 
-    /// Before a node changes: its image goes to every snapshot of a moment when it was there.
+    /// Saves the node's current state for each snapshot that has yet to write it. Must be called before the
+    /// node is modified.
     #[inline]
     pub(super) fn keep_image(&mut self, id: u32) {
         if !self.snapshots.active.is_empty() {
@@ -311,6 +339,7 @@ impl Tree {
         let Snapshots { active, data, .. } = &mut self.snapshots;
         for active in active.iter_mut().filter(|active| active.needs(id)) {
             let images = active.images.get_mut();
+            // An existing pre-image already holds the state from when that snapshot began.
             if images.contains_key(&id) {
                 continue;
             }
@@ -323,7 +352,8 @@ impl Tree {
         }
     }
 
-    /// After a node was taken out of the tree: does a snapshot need it?
+    /// Records a detached node as a zombie in each snapshot that has yet to write it. Returns whether there
+    /// is such a snapshot, in which case the caller must not release the node.
     pub(super) fn keep_zombie(&mut self, id: u32) -> bool {
         let parent = self.store.node(id).parent;
         let mut users = 0;
@@ -337,7 +367,7 @@ impl Tree {
         users > 0
     }
 
-    /// Frees a little of what ended snapshots left.
+    /// Frees a bounded amount of the memory left by snapshots that have ended.
     #[inline]
     pub(super) fn free_rests(&mut self) {
         if !self.snapshots.rests.is_empty() {
@@ -351,6 +381,8 @@ impl Tree {
         for _ in 0..FREED_AT_ONCE {
             let Some(rest) = rests.last_mut() else { return };
             if let Some(zombie) = rest.some.pop() {
+                // `shared` contains only counts of two or more. A zombie without an entry has no other
+                // holder.
                 match shared.get_mut(&zombie) {
                     None => self.store.release(zombie),
                     Some(2) => {
@@ -369,7 +401,7 @@ impl Tree {
     }
 }
 
-/// One snapshot less needs the image.
+/// Drops one reference to a pre-image, and releases its data if that was the last one.
 fn release(image: Arc<Image>, data: &mut ImageData) {
     if let Some(place) = Arc::into_inner(image).and_then(|image| image.data) {
         data.release(place);
@@ -382,7 +414,7 @@ impl Tree {
         self.snapshots.active.len()
     }
 
-    /// Nodes of which snapshots keep what they were.
+    /// Returns the number of pre-images whose data is stored.
     pub(super) fn images(&self) -> usize {
         self.snapshots.data.lock().images()
     }

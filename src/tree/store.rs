@@ -1,13 +1,15 @@
-//! The shape of the tree: nodes, names, data, children. No rules of ZooKeeper.
+//! The data structure behind the tree: nodes, names, data and child lists. ZooKeeper's rules, such as
+//! versions, ACLs and quotas, are implemented on top of it in other modules.
 //!
 //! # Invariants
 //!
-//! * A live node stands in the index under (parent, name) and in its parent's list of
-//!   children at its own position; the root in neither.
-//! * While a barrier stands, a number below it that was freed is not used again: a
-//!   number at or above it belongs to a node younger than the barrier.
-//! * `below` counts, for every list of children, the nodes below its parent at any depth and the bytes of their data.
-//! * What is remembered as the parent of the last change is a live node, and its path.
+//! * Every live node except the root is in the index under (parent ID, name), and in its parent's child list
+//!   at the index `Node::position`.
+//! * While a barrier is set, freed IDs below it are not reused. Every node created since then therefore has
+//!   an ID at or above the barrier, which is how snapshots recognize new nodes.
+//! * For each child list, `totals` has the number of the parent's descendants and the total size of their
+//!   data.
+//! * `cached_parent` is a live node, and `cached_parent_path` is its path.
 
 use super::children::Listed;
 use super::chunked::Chunked;
@@ -24,46 +26,52 @@ pub(super) struct Store {
     nodes: Chunked<Node>,
     payloads: Payloads,
     index: Index,
+    /// The child lists, indexed by `Node::children`.
     lists: Chunked<Vec<u32>>,
-    /// By the number of the list.
+    /// The running totals of each parent, at the same index as its child list.
     below: Chunked<Below>,
+    /// Nodes ordered by the size of their data.
     pub(super) by_data: SizeIndex,
-    /// Parents by [`Store::list_bytes`].
+    /// Parents ordered by [`NodeStore::list_bytes`].
     pub(super) by_list: SizeIndex,
     free_lists: Vec<u32>,
     free: Vec<u32>,
     barrier: Option<Barrier>,
     live: usize,
-    /// Holds a name while its bytes move; kept to save the allocation.
+    /// A reusable buffer that holds a node's name while its payload is reallocated.
     scratch: Vec<u8>,
-    /// The parent of the last change, and its path: changes come in runs below one node.
+    /// The parent of the most recently changed node. Consecutive changes often have the same parent, so
+    /// caching it saves a path lookup.
     near: u32,
     near_path: String,
-    /// Names of children that somebody is listing.
+    /// Encoded child names for the listings in progress.
     pub(super) listed: Listed,
 }
 
-/// What is counted for a parent.
+/// The running totals for a node that has children.
 #[derive(Debug, Default, Clone, Copy)]
 struct Below {
+    /// The number of descendants and the total size of their data.
     usage: Usage,
+    /// The number of creates, deletes and data updates among the descendants.
     writes: u64,
-    /// Of its own children alone.
+    /// The total length of the names of the direct children.
     name_bytes: u64,
 }
 
+/// Restricts the reuse of node IDs while snapshots are in progress.
 #[derive(Debug, Default)]
 struct Barrier {
-    /// Numbers from here on are younger.
+    /// IDs from this one on belong to nodes created after the barrier was set.
     from: u32,
-    /// Freed numbers that may be used again: all at or above `from`.
+    /// Freed IDs at or above `from`, which may be reused.
     fresh: Vec<u32>,
-    /// Freed numbers that may not.
+    /// Freed IDs below `from`, which must not be reused until the barrier is lifted.
     parked: Vec<u32>,
 }
 
 impl Store {
-    /// A root with empty data.
+    /// Creates a store that contains only a root with empty data.
     pub(super) fn new(seed: u64) -> Store {
         let mut nodes = Chunked::new();
         let mut root = Node::new(&StatPersisted::default());
@@ -89,7 +97,7 @@ impl Store {
         }
     }
 
-    /// Live nodes, the root once.
+    /// Returns the number of live nodes, including the root.
     pub(super) fn live(&self) -> usize {
         self.live
     }
@@ -104,7 +112,7 @@ impl Store {
         &mut self.nodes[id]
     }
 
-    /// Name and data in one piece.
+    /// Returns the node's name followed by its data.
     #[inline]
     fn payload<'a>(&'a self, node: &Node) -> &'a [u8] {
         self.payloads.get(node.place(), node.payload_len())
@@ -123,7 +131,7 @@ impl Store {
         Some(&self.payload(node)[node.name_len()..])
     }
 
-    /// Numbers of the children, in no order that means anything.
+    /// Returns the IDs of the node's children, in no particular order.
     #[inline]
     pub(super) fn children(&self, id: u32) -> &[u32] {
         match self.nodes[id].children {
@@ -139,7 +147,7 @@ impl Store {
         }
     }
 
-    /// What lies below a node, at any depth.
+    /// Returns the number of the node's descendants and the total size of their data.
     pub(super) fn below(&self, id: u32) -> Usage {
         self.counts(id).usage
     }
@@ -148,12 +156,13 @@ impl Store {
         self.counts(id).writes
     }
 
-    /// Bytes of a reply that lists the node's children.
+    /// Returns the size in bytes of a `getChildren2` reply for this node.
     pub(super) fn list_bytes(&self, id: u32) -> u64 {
         list_reply_bytes(self.children(id).len() as u64, self.counts(id).name_bytes)
     }
 
-    /// The parent's list has just got (1) or lost (-1) a name of this length.
+    /// Updates the name totals of `parent` after a child was added to its list (`sign` is 1) or removed from
+    /// it (`sign` is -1). `len` is the length of the child's name.
     fn count_name(&mut self, parent: u32, sign: i64, len: usize) {
         let list = self.nodes[parent].children;
         let (children, names) = (self.lists[list].len() as u64, &mut self.below[list].name_bytes);
@@ -162,7 +171,8 @@ impl Store {
         self.by_list.resize(parent, before, list_reply_bytes(children, *names));
     }
 
-    /// So many nodes and bytes come or go below this node, which has a list of children.
+    /// Adds the given deltas to the totals of node `at` and of all its ancestors. `at` must have a child
+    /// list.
     fn count_below(&mut self, mut at: u32, znodes: i64, bytes: i64, writes: u64) {
         loop {
             let node = &self.nodes[at];
@@ -189,8 +199,8 @@ impl Store {
         })
     }
 
-    /// Walks from the root. `/` and the empty path are the root; a path without a slash
-    /// at its start, or with an empty component, is nobody's.
+    /// Resolves a path by walking down from the root. Both `/` and the empty path refer to the root. Returns
+    /// `None` if the node does not exist, or if the path is relative or has an empty component.
     #[inline]
     pub(super) fn find(&self, path: &str) -> Option<u32> {
         let Some(rest) = path.strip_prefix('/') else {
@@ -199,7 +209,8 @@ impl Store {
         if rest.is_empty() {
             return Some(ROOT);
         }
-        // Byte by byte: names are short, and a search for a character costs more than to look at them.
+        // Scan byte by byte: names are short, so this is faster than setting up a string search for each
+        // slash.
         let (mut at, mut rest) = (ROOT, rest.as_bytes());
         while let Some(end) = rest.iter().position(|byte| *byte == b'/') {
             let (name, below) = rest.split_at(end);
@@ -209,7 +220,7 @@ impl Store {
         self.child(at, rest)
     }
 
-    /// As [`Store::find`], for a change.
+    /// Like [`NodeStore::find`], but resolves the parent through the parent cache. Used for writes.
     pub(super) fn find_near(&mut self, path: &str) -> Option<u32> {
         match path.as_bytes().iter().rposition(|byte| *byte == b'/') {
             None | Some(0) => self.find(path),
@@ -221,7 +232,8 @@ impl Store {
         }
     }
 
-    /// As [`Store::find`], for a node below which something changes: the next change finds it at once.
+    /// Like [`NodeStore::find`], for the parent of a node that is about to change. The result is cached for
+    /// the next call.
     pub(super) fn find_parent(&mut self, path: &str) -> Option<u32> {
         if self.near_path != path {
             self.near = self.find(path)?;
@@ -231,14 +243,16 @@ impl Store {
         Some(self.near)
     }
 
-    /// Adds a node below `parent`, where no child of that name is.
+    /// Adds a node as a child of `parent` and returns its ID. The parent must not already have a child with
+    /// this name.
     pub(super) fn attach(&mut self, parent: u32, name: &str, data: Option<&[u8]>, node: Node) -> u32 {
         let id = self.link(parent, name, data, node, 1);
         self.index.insert(self.index.hash(parent, name.as_bytes()), id);
         id
     }
 
-    /// As [`Store::attach`], for a snapshot: it is no write, and nobody finds the node before [`Store::index_from`].
+    /// Like [`NodeStore::attach`], for loading a snapshot. The node is not counted as a write, and lookups do
+    /// not find it until [`NodeStore::index_from`] has been called.
     pub(super) fn attach_unindexed(
         &mut self,
         parent: u32,
@@ -266,8 +280,10 @@ impl Store {
         id
     }
 
-    /// Indexes all nodes from number `from` on, none of which is indexed or was deleted.
-    /// Fails with the number of the first one whose path another one has.
+    /// Indexes all nodes with an ID of `from` or higher. None of them may be indexed already or have been
+    /// deleted.
+    ///
+    /// Fails with the ID of the first node that has the same path as another node.
     pub(super) fn index_from(&mut self, from: u32) -> Result<(), u32> {
         let hash = |id| self.index.hash(self.nodes[id].parent, self.name(id));
         let hashes: Vec<KeyHash> = (from..self.nodes.len()).map(hash).collect();
@@ -285,13 +301,13 @@ impl Store {
         Ok(())
     }
 
-    /// Numbers given so far.
+    /// Returns the number of node IDs allocated so far, including those that have been freed.
     pub(super) fn numbers(&self) -> u32 {
         self.nodes.len()
     }
 
-    /// Takes a node without children out of the tree; its number and bytes stay its own
-    /// until [`Store::release`].
+    /// Removes a childless node from the tree. Its ID and payload stay valid, so that snapshots can still
+    /// read it, until [`NodeStore::release`] is called.
     pub(super) fn detach(&mut self, id: u32) {
         if id == self.near {
             self.near = ROOT;
@@ -304,6 +320,7 @@ impl Store {
         let hash = self.index.hash(parent, self.name(id));
         self.index.remove(hash, id);
         let list = self.list_of(parent);
+        // Snapshots rely on the fact that this moves only the last child, and only towards the front.
         list.swap_remove(position);
         let last = list.len();
         if let Some(&moved) = list.get(position) {
@@ -316,7 +333,7 @@ impl Store {
         self.live -= 1;
     }
 
-    /// Gives number and bytes of a detached node back.
+    /// Frees the ID and payload of a detached node.
     pub(super) fn release(&mut self, id: u32) {
         self.payloads.free(self.nodes[id].place());
         match &mut self.barrier {
@@ -326,7 +343,7 @@ impl Store {
         }
     }
 
-    /// Replaces a node's data; how long the old was.
+    /// Replaces a node's data. Returns the length of the old data, or `None` if it was null.
     pub(super) fn set_data(&mut self, id: u32, data: Option<&[u8]>) -> Option<usize> {
         let node = &mut self.nodes[id];
         let before = node.data_len();
@@ -350,8 +367,10 @@ impl Store {
         before
     }
 
-    /// Full path; the root's is `/`.
+    /// Returns the full path of a node. The root's path is `/`.
     pub(super) fn path(&self, id: u32) -> String {
+        // Walk up to the root twice: first to compute the length, then to fill in the names from right to
+        // left.
         let (mut at, mut len) = (id, 0);
         while at != ROOT {
             len += 1 + self.nodes[at].name_len();
@@ -368,16 +387,18 @@ impl Store {
         text(path)
     }
 
-    /// Sets a barrier at the present numbers (moves an older one up).
+    /// Sets the barrier to the lowest ID that has never been allocated, and returns that ID. An existing
+    /// barrier is moved up.
     pub(super) fn set_barrier(&mut self) -> u32 {
         let from = self.nodes.len();
         let b = self.barrier.get_or_insert_default();
         b.from = from;
+        // All IDs freed so far are below the new barrier, so they can no longer be reused.
         b.parked.append(&mut b.fresh);
         from
     }
 
-    /// All freed numbers may be used again.
+    /// Removes the barrier, which makes all freed IDs available for reuse.
     pub(super) fn lift_barrier(&mut self) {
         if let Some(mut b) = self.barrier.take() {
             self.free.append(&mut b.fresh);
@@ -385,6 +406,7 @@ impl Store {
         }
     }
 
+    /// Stores `node` under a reusable ID, or under a new one if there is none, and returns the ID.
     fn take_number(&mut self, node: Node) -> u32 {
         let free = match &mut self.barrier {
             None => self.free.pop(),
@@ -399,6 +421,7 @@ impl Store {
         }
     }
 
+    /// Returns the child list of `parent`, creating it if necessary.
     fn list_of(&mut self, parent: u32) -> &mut Vec<u32> {
         if self.nodes[parent].children == NONE {
             self.nodes[parent].children = match self.free_lists.pop() {
@@ -412,7 +435,7 @@ impl Store {
         &mut self.lists[self.nodes[parent].children]
     }
 
-    /// Gives the memory of an empty or mostly empty list back.
+    /// Frees the child list of `parent` if it is empty, or shrinks it if most of its capacity is unused.
     fn tidy_list(&mut self, parent: u32) {
         let number = self.nodes[parent].children;
         if number == NONE {
@@ -430,7 +453,8 @@ impl Store {
     }
 }
 
-/// Bytes that were made of names, as a text: they are UTF-8 because names come from texts.
+/// Converts a path assembled from node names to a `String`. Names are always valid UTF-8, so the lossy
+/// fallback is never used.
 pub(super) fn text(bytes: Vec<u8>) -> String {
     match String::from_utf8(bytes) {
         Ok(text) => text,
@@ -440,7 +464,8 @@ pub(super) fn text(bytes: Vec<u8>) -> String {
 
 #[cfg(test)]
 impl Store {
-    /// Checks the invariants of nodes, lists and index against each other.
+    /// Asserts that the nodes, child lists, totals and indexes are consistent, and calls `each` for every
+    /// live node.
     pub(super) fn check_shape(&self, mut each: impl FnMut(u32)) {
         let mut places = std::collections::HashSet::new();
         let (mut open, mut seen) = (vec![ROOT], 0);

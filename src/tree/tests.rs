@@ -1,4 +1,4 @@
-//! Behaviour of the tree, case by case. The models are in `model_tests`.
+//! Example-based tests of the tree. The property tests are in `model_tests`.
 
 use super::*;
 use crate::error::Code;
@@ -234,7 +234,7 @@ fn a_wide_parent_is_written_whole_and_once_while_its_children_come_and_go() {
         commit(&mut t, kind::CREATE, create("/p", "", -1));
         (0..children).for_each(|n| _ = commit(&mut t, kind::CREATE, create(&format!("/p/{n}"), "", -1)));
         let (digest, mut cursor, mut out) = (t.digest(), t.begin_snapshot(), Vec::new());
-        // The factor is a prime: every child comes once, at positions all over the list.
+        // 7919 is prime, so this visits every child exactly once, at positions scattered over the list.
         let mut victims = (0..children).map(|n| n * 7919 % children);
         while t.snapshot_chunk(&mut cursor, 2000, &mut out) {
             for n in victims.by_ref().take(deleted_per_chunk) {
@@ -291,7 +291,7 @@ fn usage_is_counted_when_its_node_comes_and_followed_from_then_on() {
     assert_eq!(usage(&t).0, "count=2,bytes=7");
     apply(&mut t, 9, kind::DELETE, &Txn::Delete { path: "/zookeeper/quota/q/zookeeper_limits".into() });
     apply(&mut t, 10, kind::CREATE, &create("/q/z", "123", -1));
-    assert_eq!(usage(&t).0, "count=2,bytes=7", "without limits nobody counts");
+    assert_eq!(usage(&t).0, "count=2,bytes=7", "usage is no longer updated once the limits node is deleted");
 }
 
 #[test]

@@ -1,9 +1,9 @@
-//! The largest parts of a tree, by the counts that [`Store`](super::store::Store) keeps with every change.
+//! Finds the largest subtrees and znodes, using the running totals that
+//! [`NodeStore`](super::store::NodeStore) updates with every change.
 //!
-//! # Invariants
-//!
-//! * One step looks at a bounded number of znodes: whoever asks gives the tree back between two steps.
-//! * A znode that comes, goes or moves in its parent's list between two steps may be missing; none is told twice.
+//! The scans are incremental. Each step examines a bounded number of znodes, and the caller releases the
+//! tree's lock between steps. A znode that is created, deleted or moved within its parent's child list during
+//! a scan may be missed, but no znode is reported twice.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,24 +15,25 @@ use crate::limits::{CONSOLE_LIST_BYTES, USAGE_STEP, USAGE_ZNODES};
 use crate::types::usage::{LargeZnode, LargeZnodes};
 use crate::types::{Subtree, Usage};
 
-/// A search for the znodes with most below them.
+/// An incremental search for the subtrees that hold the most data.
 #[derive(Debug)]
 pub struct UsageScan {
-    /// Levels below the first znode that are told.
+    /// How many levels below the starting znode are reported.
     depth: usize,
-    /// Rows that are told.
+    /// Maximum number of rows to report.
     most: usize,
-    /// From the first znode to the one whose children are looked at: path, and children seen.
+    /// The traversal stack, from the starting znode down to the current parent. Each entry holds a path and
+    /// the number of its children examined so far.
     open: Vec<(String, usize)>,
-    /// The largest ones so far, the largest first.
+    /// The largest subtrees found so far, in descending order of size.
     largest: Vec<Subtree>,
-    /// Whether rows were dropped because their paths are too long.
+    /// Whether rows were dropped because the total length of their paths was too great.
     is_shortened: bool,
     seen: usize,
 }
 
 impl UsageScan {
-    /// Below `path`, so many levels deep; at most `most` of them.
+    /// Starts a search that descends `depth` levels below `path` and reports at most `most` subtrees.
     pub fn new(path: &str, depth: usize, most: usize) -> UsageScan {
         UsageScan {
             depth,
@@ -44,12 +45,15 @@ impl UsageScan {
         }
     }
 
-    /// Looks at the next znodes; false at the end.
+    /// Examines the next batch of znodes. Returns `false` when the search has finished or has reached its
+    /// limit.
     pub fn step(&mut self, tree: &Tree) -> bool {
         let until = self.seen + USAGE_STEP;
         while self.seen < until.min(USAGE_ZNODES) {
             let level = self.open.len();
             let Some((path, at)) = self.open.last_mut() else { return false };
+            // Resolve the path again each time, because node IDs may have been reused since the previous
+            // step.
             let children = tree.find_raw(path).map_or(&[][..], |id| tree.store.children(id));
             let rest = children.get(*at..).unwrap_or_default().iter().take(until - self.seen);
             let (mut looked, mut parent) = (0, None);
@@ -78,6 +82,7 @@ impl UsageScan {
         self.seen < USAGE_ZNODES
     }
 
+    /// Inserts a subtree into the results if it is among the largest and is not listed yet.
     fn enter(&mut self, found: Subtree) {
         let at = self.largest.partition_point(|larger| rank(larger) < rank(&found));
         if at < self.most && self.largest.iter().all(|part| part.path != found.path) {
@@ -89,18 +94,19 @@ impl UsageScan {
         }
     }
 
-    /// Did it end before it had seen everything?
+    /// Returns whether the result is incomplete, because the search stopped early or rows were dropped.
     pub fn is_cut(&self) -> bool {
         self.is_shortened || !self.open.is_empty()
     }
 
-    /// The largest parts, the largest first.
+    /// Returns the largest subtrees, in descending order of size.
     pub fn largest(self) -> Vec<Subtree> {
         self.largest
     }
 }
 
-/// The first rows, up to and including the one whose path exceeds [`CONSOLE_LIST_BYTES`].
+/// Yields rows until the total length of their paths exceeds [`CONSOLE_LIST_BYTES`]. The row that crosses the
+/// limit is included.
 fn within_list_bytes<T>(
     rows: impl Iterator<Item = T>,
     path_len: impl Fn(&T) -> usize,
@@ -113,27 +119,29 @@ fn within_list_bytes<T>(
     })
 }
 
-/// The order of rows: by size, then by path.
+/// Returns the sort key of a row: by size in descending order, then by path.
 fn rank(part: &Subtree) -> (Reverse<Usage>, &str) {
     (Reverse(part.below), &part.path)
 }
 
-/// Counts the sessions that have ephemerals below some znodes.
+/// An incremental scan that counts, for each of the given subtrees, the sessions that own ephemerals in it.
 #[derive(Debug)]
 pub struct SessionScan<'a> {
     parts: &'a mut [Subtree],
-    /// The session that each part has counted last. Ephemerals come session by session.
+    /// For each subtree, the session that was counted last. Ephemerals are visited grouped by session, so
+    /// this is enough to count each session only once.
     counted: Vec<Option<i64>>,
+    /// The (session ID, node ID) pair at which the next step resumes.
     next: (i64, u32),
 }
 
 impl<'a> SessionScan<'a> {
-    /// Fills in [`Subtree::sessions`].
+    /// Starts a scan that fills in [`Subtree::sessions`] for each of `parts`.
     pub fn new(parts: &'a mut [Subtree]) -> SessionScan<'a> {
         SessionScan { counted: vec![None; parts.len()], parts, next: (i64::MIN, 0) }
     }
 
-    /// Looks at the next ephemerals; false at the end.
+    /// Examines the next batch of ephemerals. Returns `false` when the scan is complete.
     pub fn step(&mut self, tree: &Tree) -> bool {
         let found =
             self.parts.iter().enumerate().filter_map(|(row, part)| Some((tree.find_raw(&part.path)?, row)));
@@ -158,7 +166,8 @@ impl<'a> SessionScan<'a> {
 }
 
 impl Tree {
-    /// The `most` znodes with most data, and those with the longest lists of children.
+    /// Returns the znodes with the most data and the znodes with the largest child lists, at most `most` of
+    /// each.
     pub fn large_znodes(&self, most: usize) -> LargeZnodes {
         let store = &self.store;
         let rows = |index: &SizeIndex, bytes: &dyn Fn(u32) -> u64| {
@@ -178,7 +187,8 @@ impl Tree {
         }
     }
 
-    /// What lies at and below a path; `None` without such a znode.
+    /// Returns the usage of the subtree at `path`, including that znode itself, or `None` if it does not
+    /// exist.
     pub fn usage(&self, path: &str) -> Option<Usage> {
         let id = self.find_raw(path)?;
         let below = self.store.below(id);

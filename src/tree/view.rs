@@ -1,8 +1,4 @@
-//! A znode as its readers see it.
-//!
-//! # Invariants
-//!
-//! * Reading changes nothing and allocates nothing: many threads read one tree at once.
+//! Read-only access to a znode. A view borrows the tree immutably, so many threads can read at once.
 
 use super::acl::AclList;
 use super::children::{ChildNames, encode_names};
@@ -12,7 +8,7 @@ use crate::types::{Owner, Stat, StatPersisted, mutant};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// One znode of a tree.
+/// A read-only view of one znode in a tree.
 #[derive(Clone, Copy)]
 pub struct NodeView<'a> {
     tree: &'a Tree,
@@ -25,38 +21,38 @@ impl<'a> NodeView<'a> {
         NodeView { tree, id, node: tree.store.node(id) }
     }
 
-    /// Its number.
+    /// Returns the node's ID.
     pub fn id(&self) -> NodeId {
         NodeId(self.id)
     }
 
-    /// The number of its parent; the root's is its own.
+    /// Returns the ID of the node's parent. The root is its own parent.
     pub fn parent(&self) -> NodeId {
         NodeId(self.node.parent)
     }
 
-    /// Its full path.
+    /// Builds the node's full path.
     pub fn path(&self) -> String {
         self.tree.store.path(self.id)
     }
 
-    /// The stat that clients see (`DataNode.copyStat`).
+    /// Returns the stat as clients see it (ZooKeeper's `DataNode.copyStat`).
     pub fn stat(&self) -> Stat {
         client_stat(self.node, self.child_count(), &self.tree.cfg)
     }
 
-    /// The stat that snapshots and digests take.
+    /// Returns the stat as it is stored in snapshots and used in digests.
     pub fn persisted(&self) -> StatPersisted {
         self.node.stat()
     }
 
-    /// Its data; `None` is null, which is not the same as empty.
+    /// Returns the node's data. `None` means null data, which ZooKeeper distinguishes from empty data.
     #[inline]
     pub fn data(&self) -> Option<&'a [u8]> {
         self.tree.store.data(self.id)
     }
 
-    /// Bytes of its data, 0 for null.
+    /// Returns the length of the data in bytes, or 0 if the data is null.
     pub fn data_len(&self) -> usize {
         self.node.data_len().unwrap_or(0)
     }
@@ -65,37 +61,42 @@ impl<'a> NodeView<'a> {
         self.tree.acls.list(self.node.acl)
     }
 
-    /// The id of its ACL in snapshots.
+    /// Returns the ID that identifies the node's ACL in snapshots.
     pub fn acl_id(&self) -> i64 {
         self.tree.acls.id(self.node.acl)
     }
 
-    /// Names of its children, in no order that means anything.
+    /// Returns the names of the node's children, in no particular order.
     pub fn children(&self) -> impl ExactSizeIterator<Item = &'a str> + use<'a> {
-        // Names come from texts, so none is ever replaced by the default.
+        // Names are always valid UTF-8, so the default is never used.
         self.child_names().map(|name| std::str::from_utf8(name).unwrap_or_default())
     }
 
-    /// Its name within its parent.
+    /// Returns the last component of the node's path.
     pub fn name(&self) -> &'a str {
         std::str::from_utf8(self.tree.store.name(self.id)).unwrap_or_default()
     }
 
-    /// Its children from the `at`th on. Those before cost nothing: whoever looks at many comes back.
+    /// Returns the node's children, starting at index `at`. Skipping takes constant time, so a caller can go
+    /// through a long list in several steps.
     pub fn children_from(&self, at: usize) -> impl Iterator<Item = NodeView<'a>> + use<'a> {
         let tree = self.tree;
         let children = tree.store.children(self.id).get(at..).unwrap_or_default();
         children.iter().map(move |&child| NodeView::new(tree, child))
     }
 
-    /// Names of its children as UTF-8 bytes: the way onto the wire without a second check.
+    /// Returns the names of the node's children as UTF-8 bytes. This avoids validating them again when they
+    /// are only copied into a reply.
     pub fn child_names(&self) -> impl ExactSizeIterator<Item = &'a [u8]> + use<'a> {
         let store = &self.tree.store;
         store.children(self.id).iter().map(|&child| store.name(child))
     }
 
-    /// Names of its children as an answer has them, in pieces that all readers share: for parents with many. Makes
-    /// up to `limit` pieces; `None` if some are missing then. Whoever comes back for them has to hold `names`.
+    /// Returns the names of the node's children, encoded for a reply, in pieces that all readers share. This
+    /// is meant for nodes with many children.
+    ///
+    /// One call encodes about `limit` missing pieces, and returns `None` if the listing is still incomplete.
+    /// The caller must then keep `names`, which keeps the finished pieces alive, and call again.
     pub fn shared_names(&self, names: &mut Option<Arc<ChildNames>>, limit: usize) -> Option<Vec<Bytes>> {
         let store = &self.tree.store;
         let names = names.insert(store.listed.of(self.id));
@@ -105,30 +106,30 @@ impl<'a> NodeView<'a> {
         })
     }
 
-    /// Bytes of a reply that lists its children.
+    /// Returns the size in bytes of a `getChildren2` reply for this node.
     pub fn list_bytes(&self) -> usize {
         self.tree.store.list_bytes(self.id) as usize
     }
 
-    /// Number of its children.
+    /// Returns the number of children.
     #[inline]
     pub fn child_count(&self) -> usize {
         self.tree.store.children(self.id).len()
     }
 
-    /// What its owner field means under the tree's settings.
+    /// Returns the node's owner field, decoded according to the tree's settings.
     pub fn owner(&self) -> Owner {
         self.tree.cfg.owner(self.node.owner)
     }
 
-    /// Its digest ([`super::digest::of`]), 0 when it is not in the tree's: with it the leader
-    /// knows the tree's digest after a change that is not applied yet.
+    /// Returns the node's digest ([`super::digest::of`]), or 0 if it is not part of the tree digest. The
+    /// leader uses it to predict the tree digest after a change that has not been applied yet.
     pub fn digest(&self) -> u32 {
         self.node.digest
     }
 }
 
-/// The client's view of a node with `children` children.
+/// Builds the stat that clients see for a node with `children` children.
 pub(super) fn client_stat(node: &Node, children: usize, cfg: &TreeConfig) -> Stat {
     let ephemeral_owner = match cfg.owner(node.owner) {
         Owner::Session(session) => session,
@@ -141,7 +142,8 @@ pub(super) fn client_stat(node: &Node, children: usize, cfg: &TreeConfig) -> Sta
         ctime: node.ctime,
         mtime: node.mtime,
         version: node.version,
-        // Stored are creates only; every child that is not there any more was deleted once.
+        // The stored cversion counts only creates, but clients expect creates plus deletes. The number of
+        // deletes is the number of creates minus the current number of children.
         cversion: if mutant::on("cversion-skips-delete") {
             node.cversion
         } else {

@@ -1,13 +1,11 @@
-//! ACL entries and permission bits (ZooKeeper's `data.ACL`, `data.Id`, `ZooDefs.Perms`).
+//! ACL entries and permission bits (ZooKeeper's `data.ACL`, `data.Id` and `ZooDefs.Perms`).
 //!
-//! # Invariants
-//!
-//! * An ACL list keeps its order: lists that differ in order are different lists
-//!   (the ACL table and Java's ACL cache compare so).
+//! The order of the entries in an ACL is preserved. Like ZooKeeper's ACL cache, the tree's ACL table treats
+//! two lists with the same entries in a different order as different ACLs.
 
 use std::fmt;
 
-/// Permission bits.
+/// The permission bits of an ACL entry.
 pub mod perms {
     /// Read data and list children.
     pub const READ: i32 = 1;
@@ -19,28 +17,29 @@ pub mod perms {
     pub const DELETE: i32 = 8;
     /// Set the ACL.
     pub const ADMIN: i32 = 16;
-    /// All of them.
+    /// All permissions.
     pub const ALL: i32 = 31;
 }
 
-/// An identity: a scheme and its own spelling of who that is.
+/// An identity, consisting of an authentication scheme and an ID in that scheme's format.
 ///
-/// The id of the scheme `digest` contains a password hash. `Display` and `Debug` leave it out.
+/// An ID of the `digest` scheme contains a password hash. `Display` and `Debug` omit the hash.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Id {
-    /// `world`, `auth`, `digest`, `ip`, `sasl`, `x509`, `super`, …
+    /// The scheme, such as `world`, `auth`, `digest`, `ip`, `sasl`, `x509` or `super`.
     pub scheme: String,
-    /// The scheme's text.
+    /// The ID within the scheme, such as a user name or an IP address.
     pub id: String,
 }
 
 impl Id {
-    /// Builds an identity.
+    /// Creates an identity.
     pub fn new(scheme: impl Into<String>, id: impl Into<String>) -> Id {
         Id { scheme: scheme.into(), id: id.into() }
     }
 
-    /// The part of the id that may be shown: for `digest` the user's name, otherwise all of it.
+    /// Returns the part of the ID that is safe to display: the user name for `digest`, and the whole ID for
+    /// other schemes.
     pub fn name(&self) -> &str {
         match self.id.split_once(':') {
             Some((user, _hash)) if self.scheme == "digest" => user,
@@ -63,22 +62,22 @@ impl fmt::Debug for Id {
     }
 }
 
-/// One entry of an ACL list.
+/// One entry of an ACL.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Acl {
-    /// Bits of [`perms`]; not range-checked, as in ZooKeeper.
+    /// A combination of the bits in [`perms`]. As in ZooKeeper, unknown bits are not rejected.
     pub perms: i32,
-    /// Whom the bits are given to.
+    /// The identity to which the permissions are granted.
     pub id: Id,
 }
 
 impl Acl {
-    /// `world:anyone` with all permissions.
+    /// Returns the entry that grants all permissions to `world:anyone`.
     pub fn open() -> Acl {
         Acl { perms: perms::ALL, id: Id::new("world", "anyone") }
     }
 
-    /// `world:anyone` with READ only.
+    /// Returns the entry that grants only READ to `world:anyone`.
     pub fn read_only() -> Acl {
         Acl { perms: perms::READ, id: Id::new("world", "anyone") }
     }

@@ -1,14 +1,15 @@
-//! The event as which every decision of the server leaves: done, denied, failed.
+//! Audit events, which record what the server decided about an operation: whether it succeeded, was denied or
+//! failed.
 //!
-//! Below the sans-IO line nothing is logged or counted; whoever answers a
-//! request makes one [`Decision`] of it and hands it to the audit log.
+//! The state machines do no I/O, so they cannot write to the audit log themselves. Instead, the code that
+//! answers a request describes the outcome in a [`Decision`] and passes it to the I/O layer.
 //!
 //! # Invariants
 //!
-//! * One decision per request; a multi makes one per sub-operation that was
-//!   done, or one [`Operation::Multi`] that failed, as ZooKeeper audits it.
-//! * An ephemeral znode that goes with its session makes one of its own.
-//! * No secret is part of a decision: never data, passwords or tokens.
+//! * A request produces one decision about its outcome. As in ZooKeeper's audit log, a successful multi
+//!   produces one for each of its operations, and a failed multi produces a single [`Operation::Multi`].
+//! * Each ephemeral znode that is deleted with its session produces a separate decision.
+//! * A decision never contains znode data, passwords or tokens.
 
 use std::net::IpAddr;
 
@@ -16,14 +17,14 @@ use super::stages::StageTimes;
 use super::{Acl, CreateMode, Id, SessionId, Zxid};
 use crate::error::Code;
 
-/// In whose audit log an operation stands.
+/// When an operation is audited, and under which name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Audit {
-    /// ZooKeeper's (`AuditConstants`), and ours.
+    /// Always audited. ZooKeeper audits it too, under the same name (`AuditConstants`).
     Java(&'static str),
-    /// Ours, whatever became of it.
+    /// Always audited, but only by Oxkeeper.
     Ours(&'static str),
-    /// Ours, when it was refused.
+    /// Audited only by Oxkeeper, and only when it is denied.
     Refused(&'static str),
 }
 
@@ -31,7 +32,7 @@ use Audit::{Java, Ours, Refused};
 
 macro_rules! operations {
     ($($operation:ident $name:literal $audit:expr, $is:literal;)*) => {
-        /// What was decided upon.
+        /// The operation that a decision is about.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum Operation {
             $(#[doc = $is] $operation,)*
@@ -41,7 +42,7 @@ macro_rules! operations {
             /// All operations.
             pub const ALL: &[Operation] = &[$(Operation::$operation,)*];
 
-            /// The operation's name in metrics.
+            /// Returns the name of the operation in metrics.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Operation::$operation => $name,)*
@@ -58,45 +59,45 @@ macro_rules! operations {
 }
 
 operations! {
-    Create "create" Java("create"), "Any create.";
-    Delete "delete" Java("delete"), "Delete, of containers too.";
-    SetData "set_data" Java("setData"), "Set data.";
-    SetAcl "set_acl" Java("setAcl"), "Set an ACL.";
+    Create "create" Java("create"), "A create of any kind.";
+    Delete "delete" Java("delete"), "A delete, including the deletion of a container.";
+    SetData "set_data" Java("setData"), "A `setData` request.";
+    SetAcl "set_acl" Java("setAcl"), "A `setACL` request.";
     Multi "multi" Java("multiOperation"), "A multi that failed as a whole.";
     Reconfig "reconfig" Java("reconfig"), "A reconfiguration.";
     EphemeralDelete "ephemeral_delete" Java("ephemeralZNodeDeletionOnSessionCloseOrExpire"),
-        "An ephemeral znode went with its session.";
-    ServerStart "server_start" Java("serverStart"), "The server started, or could not.";
+        "An ephemeral znode was deleted because its session ended.";
+    ServerStart "server_start" Java("serverStart"), "The server started, or failed to start.";
     ServerStop "server_stop" Java("serverStop"), "The server was asked to stop.";
-    GetData "get_data" Refused("getData"), "Get data.";
-    Exists "exists" Refused("exists"), "Exists.";
-    GetChildren "get_children" Refused("getChildren"), "Get children, ephemerals, or their number.";
-    GetAcl "get_acl" Refused("getAcl"), "Get an ACL.";
+    GetData "get_data" Refused("getData"), "A `getData` request.";
+    Exists "exists" Refused("exists"), "An `exists` request.";
+    GetChildren "get_children" Refused("getChildren"), "A request to list or count children or ephemerals.";
+    GetAcl "get_acl" Refused("getAcl"), "A `getACL` request.";
     Check "check" Refused("check"), "A version check.";
-    MultiRead "multi_read" Refused("multiRead"), "Several reads.";
-    Sync "sync" Refused("sync"), "Sync.";
-    Watch "watch" Refused("watch"), "Watches set, checked or removed.";
-    WhoAmI "who_am_i" Refused("whoAmI"), "Who am I.";
-    Other "other" Refused("other"), "Anything else that a client may ask.";
-    Connect "connect" Ours("sessionOpen"), "A session was opened, or refused.";
-    Resume "resume" Ours("sessionResume"), "A session went on over another connection, or was refused to it.";
+    MultiRead "multi_read" Refused("multiRead"), "A multi that consists of reads.";
+    Sync "sync" Refused("sync"), "A `sync` request.";
+    Watch "watch" Refused("watch"), "A request to set, check or remove watches.";
+    WhoAmI "who_am_i" Refused("whoAmI"), "A `whoAmI` request.";
+    Other "other" Refused("other"), "Any other client request.";
+    Connect "connect" Ours("sessionOpen"), "A client asked to open a new session.";
+    Resume "resume" Ours("sessionResume"), "A client asked to resume its session on a new connection.";
     Close "close" Ours("sessionClose"), "A session was closed by its client.";
-    Expire "expire" Ours("sessionExpire"), "A session was silent for longer than its time-out.";
-    Authenticate "authenticate" Ours("authenticate"), "An identity presented: auth, SASL, TLS.";
+    Expire "expire" Ours("sessionExpire"), "A session expired.";
+    Authenticate "authenticate" Ours("authenticate"), "An authentication by auth packet, SASL or TLS.";
     FourLetterWord "four_letter_word" Refused("fourLetterWord"), "A four-letter word.";
     Admin "admin" Ours("admin"), "An admin command.";
-    Rescue "rescue" Ours("rescue"), "A session was given super rights for a time, or they ended.";
+    Rescue "rescue" Ours("rescue"), "A session's temporary superuser rights were granted or ended.";
     WriteRequest "write_request" Ours("writeRequest"), "A client asked for a write, which has not been processed yet.";
     WriteUnconfirmed "write_unconfirmed" Ours("writeUnconfirmed"),
         "The server stopped waiting for a write, which may still take effect.";
-    AuditFile "audit_file" Ours("auditFile"), "An audit file begins; it names where the one before ended.";
-    AuditRepair "audit_repair" Ours("auditRepair"), "An audit file goes on behind a line that a crash had cut.";
-    AuditLost "audit_lost" Ours("auditLost"), "Records could not be kept.";
+    AuditFile "audit_file" Ours("auditFile"), "A new audit file begins and links to the previous one.";
+    AuditRepair "audit_repair" Ours("auditRepair"), "An audit file continues after a torn line.";
+    AuditLost "audit_lost" Ours("auditLost"), "Audit records were lost.";
 }
 
 impl Operation {
-    /// The name in ZooKeeper's audit log (`AuditConstants`); none for what ZooKeeper does
-    /// not audit.
+    /// Returns the name of the operation in ZooKeeper's audit log (`AuditConstants`), or `None` if ZooKeeper
+    /// does not audit it.
     pub const fn audit_name(self) -> Option<&'static str> {
         match self.audit() {
             Java(name) => Some(name),
@@ -104,7 +105,7 @@ impl Operation {
         }
     }
 
-    /// The name in our audit log.
+    /// Returns the name of the operation in Oxkeeper's audit log.
     pub const fn record_name(self) -> &'static str {
         match self.audit() {
             Java(name) | Ours(name) | Refused(name) => name,
@@ -112,16 +113,17 @@ impl Operation {
     }
 }
 
-/// How it was decided.
+/// The outcome of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Outcome {
-    /// Done.
+    /// The operation succeeded.
     Ok,
-    /// Refused: identity, ACL, quota, limit.
+    /// The operation was denied because of the client's identity, an ACL, a quota or a limit.
     Denied,
-    /// Not possible: no such znode, wrong version, bad input.
+    /// The operation could not be carried out, for example because of a missing znode, a wrong version or
+    /// invalid input.
     Failed,
-    /// Requested; the result is not known yet.
+    /// The operation was requested, and its result is not known yet.
     Invoked,
 }
 
@@ -129,7 +131,7 @@ impl Outcome {
     /// All outcomes.
     pub const ALL: &[Outcome] = &[Outcome::Ok, Outcome::Denied, Outcome::Failed, Outcome::Invoked];
 
-    /// The outcome's name in metrics.
+    /// Returns the name of the outcome in metrics.
     pub fn name(self) -> &'static str {
         match self {
             Self::Ok => "ok",
@@ -139,7 +141,7 @@ impl Outcome {
         }
     }
 
-    /// The outcome of a request that is answered with `code`.
+    /// Returns the outcome of a request that is answered with `code`.
     pub fn of(code: Code) -> Self {
         match code {
             Code::Ok => Self::Ok,
@@ -155,73 +157,73 @@ impl Outcome {
     }
 }
 
-/// Who asked.
+/// The client that requested an operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Who<'a> {
     /// The session, if there is one.
     pub session: Option<SessionId>,
-    /// User names of all identities, joined by commas (`AuthUtil.getUsers`); the
-    /// account of the process for what the server does by itself.
+    /// The user names of all identities, separated by commas (ZooKeeper's `AuthUtil.getUsers`). For actions
+    /// that the server takes on its own, this is the account that runs the process.
     pub user: Option<&'a str>,
-    /// The client's address; none for what the server does by itself.
+    /// The client's address, or `None` for actions that the server takes on its own.
     pub address: Option<IpAddr>,
-    /// The full name that was proven in the last login (a Kerberos principal, a DIGEST-MD5
-    /// user, a certificate's subject).
+    /// The full name from the most recent authentication: a Kerberos principal, a DIGEST-MD5 user or the
+    /// subject of a certificate.
     pub principal: Option<&'a str>,
-    /// Everything that the connection had proven to be.
+    /// All identities with which the connection has authenticated.
     pub identities: &'a [Id],
 }
 
-/// One part of a multi that failed, or whose result is not known.
+/// One operation of a multi that failed or whose result is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Part<'a> {
-    /// What it asked.
+    /// The type of the operation.
     pub operation: Operation,
-    /// Of which znode.
+    /// The path of the znode.
     pub path: &'a str,
-    /// What its result says.
+    /// The result code of the operation.
     pub code: Code,
 }
 
-/// One decision. Borrows everything: nothing is allocated for a sink that only
-/// counts.
+/// One audit event. All fields are borrowed, so an event costs no allocation when it is only counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Decision<'a> {
-    /// When it was made, milliseconds since 1970.
+    /// The time of the decision, in milliseconds since the Unix epoch.
     pub wall_ms: i64,
-    /// When the request reached which stage.
+    /// The times at which the request reached each processing stage.
     pub stages: StageTimes,
-    /// Who asked.
+    /// The client that made the request.
     pub who: Who<'a>,
-    /// What was decided upon.
+    /// The requested operation.
     pub operation: Operation,
-    /// The znode; of a create that was done, its final name.
+    /// The path of the znode. For a successful create, this is the final path, including any sequence number.
     pub path: Option<&'a str>,
     /// The mode of a create.
     pub mode: Option<CreateMode>,
-    /// Does ZooKeeper tell the mode? Not of a part of a multi that is sequential or has a
-    /// time to live: it looks the mode up by the final path.
+    /// Whether ZooKeeper's audit log would include the create mode. It omits the mode for sequential and TTL
+    /// creates inside a multi, because it looks the mode up by the final path and records none for TTL
+    /// creates.
     pub mode_in_java: bool,
-    /// The list of a set ACL, as asked for.
+    /// The ACL that a `setACL` requested.
     pub acl: Option<&'a [Acl]>,
-    /// The znode's list before a set ACL.
+    /// The znode's ACL before a `setACL`.
     pub acl_before: Option<&'a [Acl]>,
-    /// The znode's list after a create or a set ACL that was done.
+    /// The znode's ACL after a successful create or `setACL`.
     pub acl_after: Option<&'a [Acl]>,
-    /// The transaction, if there is one.
+    /// The zxid of the transaction, if there is one.
     pub zxid: Option<Zxid>,
-    /// The parts of a multi that failed, or whose result is not known.
+    /// The operations of a multi that failed or whose result is unknown.
     pub parts: &'a [Part<'a>],
-    /// What else is to be told, as name and value.
+    /// Additional fields for the audit record, as (name, value) pairs.
     pub extra: &'a [(&'static str, &'a str)],
-    /// How it was decided.
+    /// The outcome of the operation.
     pub outcome: Outcome,
-    /// The code of the answer.
+    /// The result code in the reply.
     pub code: Code,
 }
 
 impl<'a> Decision<'a> {
-    /// A decision about `operation` that is answered with `code`.
+    /// Creates a decision about `operation`, with the outcome that corresponds to `code`.
     pub fn new(who: Who<'a>, operation: Operation, code: Code, wall_ms: i64) -> Self {
         Self {
             wall_ms,
@@ -242,41 +244,41 @@ impl<'a> Decision<'a> {
         }
     }
 
-    /// The decision about the znode at `path`.
+    /// Sets the path of the znode that the decision is about.
     pub fn at(self, path: &'a str) -> Self {
         Self { path: Some(path), ..self }
     }
 
-    /// Does it belong into the audit log? Writes, logins, sessions and what the server does by
-    /// itself always, everything else when it was refused.
+    /// Returns whether the decision belongs in the audit log. Writes, authentications, session events and the
+    /// server's own actions are always audited. Other operations are audited only when they are denied.
     pub fn is_audited(&self) -> bool {
         !matches!(self.operation.audit(), Refused(_)) || self.outcome == Outcome::Denied
     }
 }
 
-/// A record of the audit log, read back.
+/// A record read back from the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Recorded {
-    /// When, as RFC 3339 in UTC.
+    /// The time of the record, in RFC 3339 format and UTC.
     pub time: String,
-    /// The user, or the principal where the layout has it.
+    /// The principal if the log's layout records it, and otherwise the user.
     pub who: String,
-    /// From which address.
+    /// The client's address.
     pub address: String,
-    /// What was asked for.
+    /// The name of the operation.
     pub operation: String,
     /// `success`, `failure` or `invoked`.
     pub result: String,
-    /// The transaction, which only the layout `json` records.
+    /// The zxid of the transaction. Only the `json` layout records it.
     pub zxid: Option<String>,
 }
 
-/// What the audit log tells of one znode.
+/// The audit records found for one znode.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RecordsOfZnode {
-    /// The newest first.
+    /// The records, newest first.
     pub newest: Vec<Recorded>,
-    /// There may be older ones.
+    /// Whether the search stopped early, so that older records may exist.
     pub cut: bool,
 }
 

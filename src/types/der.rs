@@ -1,13 +1,11 @@
-//! A bounded reader of DER: tag, length, value, one after the other.
+//! A minimal reader for ASN.1 DER that returns one tag-length-value element at a time.
 //!
-//! It is for looking at certificates, key stores and Kerberos messages; signatures and chains are judged by
-//! rustls-webpki, tickets by libkrb5.
+//! It is used to inspect certificates, key stores and Kerberos messages, and verifies nothing. Signatures and
+//! certificate chains are verified by rustls-webpki, and tickets by libkrb5.
 //!
-//! # Invariants
-//!
-//! * Total and without allocation: malformed input ends in [`Malformed`].
-//! * Lengths are definite, tags are single bytes. Lengths are minimal, as in every certificate and store, unless
-//!   [`Der::loose_element`] is asked: Kerberos libraries take others.
+//! The reader never panics or allocates; invalid input gives [`Malformed`]. It supports only single-byte tags
+//! and definite lengths. Lengths must use the shortest encoding, as they do in certificates and key stores.
+//! [`Der::loose_element`] drops that last rule, because Kerberos libraries accept longer encodings.
 
 use std::fmt;
 
@@ -28,7 +26,7 @@ pub const UTC_TIME: u8 = 0x17;
 /// `GeneralizedTime`.
 pub const GENERALIZED_TIME: u8 = 0x18;
 
-/// The input is no DER of the expected shape.
+/// The input is not valid DER, or does not have the expected structure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Malformed;
 
@@ -38,48 +36,49 @@ impl fmt::Display for Malformed {
     }
 }
 
-/// One element.
+/// One DER element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Element<'a> {
-    /// Its tag with class and the constructed bit.
+    /// The tag byte, including the class and the constructed bit.
     pub tag: u8,
-    /// Its contents.
+    /// The contents, without the tag and length.
     pub value: &'a [u8],
-    /// All of it, header included.
+    /// The complete encoding, including the tag and length.
     pub whole: &'a [u8],
 }
 
 impl<'a> Element<'a> {
-    /// The elements inside.
+    /// Returns a reader over the nested elements.
     pub fn inside(&self) -> Der<'a> {
         Der(self.value)
     }
 
-    /// Does it consist of elements?
+    /// Returns whether the element is constructed, that is, whether it contains other elements.
     pub fn is_constructed(&self) -> bool {
         self.tag & 0x20 != 0
     }
 }
 
-/// A reader over the elements of some bytes.
+/// A reader over a sequence of DER elements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Der<'a>(pub &'a [u8]);
 
 impl<'a> Der<'a> {
-    /// Is everything read?
+    /// Returns whether all input has been read.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The next element, whatever it is.
+    /// Reads the next element, regardless of its tag.
     ///
     /// # Errors
     ///
-    /// [`Malformed`] at the end and for every form that DER forbids.
+    /// Returns [`Malformed`] at the end of the input, or if the tag or length is not valid DER.
     pub fn element(&mut self) -> Result<Element<'a>, Malformed> {
         let mut ahead = *self;
         let element = ahead.loose_element()?;
         let header = element.whole.len() - element.value.len();
+        // DER requires the shortest encoding of the length, which determines the size of the header.
         let least = match element.value.len() {
             0..0x80 => 2,
             length => 2 + (usize::BITS - length.leading_zeros()).div_ceil(8) as usize,
@@ -91,14 +90,15 @@ impl<'a> Der<'a> {
         Ok(element)
     }
 
-    /// The next element, whose length may have more digits than it needs.
+    /// Reads the next element, and allows its length to be encoded with more bytes than necessary.
     ///
     /// # Errors
     ///
-    /// As for [`Der::element`].
+    /// Otherwise the same as for [`Der::element`].
     pub fn loose_element(&mut self) -> Result<Element<'a>, Malformed> {
         let input = self.0;
         let [tag, first, rest @ ..] = input else { return Err(Malformed) };
+        // These bits announce a multi-byte tag, which is not supported.
         if tag & 0x1f == 0x1f {
             return Err(Malformed);
         }
@@ -118,11 +118,12 @@ impl<'a> Der<'a> {
         Ok(Element { tag: *tag, value, whole })
     }
 
-    /// The next element, which must have this tag.
+    /// Reads the next element, which must have the given tag.
     ///
     /// # Errors
     ///
-    /// [`Malformed`], also for another tag; then nothing is read.
+    /// Returns [`Malformed`] if the element is invalid or has a different tag. No input is consumed in that
+    /// case.
     pub fn expect(&mut self, tag: u8) -> Result<Element<'a>, Malformed> {
         let mut ahead = *self;
         let element = ahead.element()?;
@@ -133,7 +134,7 @@ impl<'a> Der<'a> {
         Ok(element)
     }
 
-    /// The next element, if it has this tag.
+    /// Reads the next element if it has the given tag.
     pub fn optional(&mut self, tag: u8) -> Option<Element<'a>> {
         self.expect(tag).ok()
     }

@@ -1,58 +1,60 @@
-//! The generation: how often the other site of an ensemble was promoted.
+//! The generation of a two-site ensemble, which counts how often the standby site has been promoted.
 //!
-//! It is the upper part of the epoch, so `acceptedEpoch` stores it and every zxid shows it.
+//! The generation is stored in the upper bits of the epoch. It is therefore persisted in `acceptedEpoch` and
+//! visible in every zxid.
 //!
 //! # Invariants
 //!
-//! * Every epoch of a generation is greater than every epoch of the generations before.
+//! * Every epoch of a generation is greater than all epochs of earlier generations.
 
 use std::fmt;
 
-/// Bits of an epoch that count the elections within one generation.
+/// Number of low bits of an epoch that count the elections within one generation.
 const ELECTION_BITS: u32 = 20;
 
-/// The first site votes in even generations, the second site in odd ones.
+/// The number of promotions so far. The first site votes in even generations, and the second site in odd
+/// ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Generation(u32);
 
 impl Generation {
-    /// Before any promotion.
+    /// The generation before any promotion.
     pub const FIRST: Generation = Generation(0);
 
-    /// The zxids of a later one would be negative.
+    /// The highest generation. In a later one, zxids would be negative.
     const LAST: Generation = Generation::of(i32::MAX as u32);
 
-    /// `None` if no epoch has this number.
+    /// Returns the generation with this number, or `None` if the number is out of range.
     pub fn new(number: u32) -> Option<Generation> {
         Some(Generation(number)).filter(|generation| *generation <= Generation::LAST)
     }
 
-    /// The generation that an epoch belongs to.
+    /// Returns the generation that `epoch` belongs to.
     pub const fn of(epoch: u32) -> Generation {
         Generation(epoch >> ELECTION_BITS)
     }
 
-    /// Promotions so far.
+    /// Returns the number of promotions so far.
     pub const fn number(self) -> u32 {
         self.0
     }
 
-    /// `None` after the last one.
+    /// Returns the next generation, or `None` if this is the last one.
     pub fn next(self) -> Option<Generation> {
         Generation::new(self.0 + 1)
     }
 
-    /// The epoch that a member accepts when it enters this generation. Nobody leads it.
+    /// Returns the epoch that a member accepts when it enters this generation. This epoch never has a leader.
     pub const fn first_epoch(self) -> u32 {
         self.0 << ELECTION_BITS
     }
 
-    /// No leader of this generation begins a later epoch.
+    /// Returns the highest epoch that a leader of this generation may start.
     pub const fn last_epoch(self) -> u32 {
         self.first_epoch() | ((1 << ELECTION_BITS) - 1)
     }
 
-    /// Does the second site vote?
+    /// Returns whether the second site is the one that votes in this generation.
     pub const fn is_of_second_site(self) -> bool {
         self.0 % 2 == 1
     }

@@ -1,18 +1,18 @@
-//! Ids of sessions, connections, members and links.
+//! Identifiers of sessions, client connections, ensemble members and quorum links.
 //!
 //! # Invariants
 //!
-//! * A [`ConnId`] or [`LinkId`] is never reused within one run of a process.
+//! * A [`ConnId`] or [`LinkId`] is never reused during the lifetime of a process.
 
 use std::fmt;
 
-/// A client session, unique in the ensemble and across restarts.
+/// Identifies a client session. Session IDs are unique across the ensemble and across restarts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct SessionId(pub i64);
 
 impl SessionId {
-    /// "No session": the id of transactions that the server makes by itself
-    /// (container and TTL expiry) and of a refused connect.
+    /// The ID that means "no session". It appears in transactions that the server creates on its own
+    /// (container and TTL expiry), and in the reply to a refused connect request.
     pub const NONE: SessionId = SessionId(0);
 }
 
@@ -28,7 +28,8 @@ impl fmt::Debug for SessionId {
     }
 }
 
-/// A connection of this process: the owner of watches, identities and replies.
+/// Identifies a client connection within this process. Watches, identities and replies belong to a
+/// connection, not to its session.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct ConnId(pub u64);
 
@@ -38,13 +39,14 @@ impl fmt::Display for ConnId {
     }
 }
 
-/// A member of the ensemble: the number in its `myid` and in `server.N`. Signed as on the
-/// wire, where leaders number unknown learners downwards from -1.
+/// Identifies a member of the ensemble. This is the number in its `myid` file and in its `server.N` line. It
+/// is signed, as on the wire, because a leader assigns negative IDs, starting at -1, to learners that do not
+/// send one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct ServerId(pub i64);
 
 impl ServerId {
-    /// Whom an observer votes for: nobody (`Long.MIN_VALUE`).
+    /// The ID that an observer puts in its vote, which means "no candidate" (Java's `Long.MIN_VALUE`).
     pub const NOBODY: ServerId = ServerId(i64::MIN);
 }
 
@@ -54,8 +56,8 @@ impl fmt::Display for ServerId {
     }
 }
 
-/// A connection between a learner and its leader. Numbered by each member for itself, never reused
-/// within one run of a process.
+/// Identifies a connection between a learner and its leader. Each member numbers its own links, so the two
+/// ends of a link generally have different IDs for it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct LinkId(pub u64);
 

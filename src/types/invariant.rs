@@ -1,9 +1,11 @@
-//! Invariants that are checked in release builds, too: a server that has broken one stops, and starts again from its disk.
+//! The `invariant!` macro, an assertion that is also checked in release builds. A server that violates an
+//! invariant stops, and recovers from its disk when it is restarted.
 //!
-//! # Invariants
+//! Use the macro only for conditions that Oxkeeper's own code guarantees. Invalid input from a client or a
+//! peer must be handled as an error instead.
 //!
-//! * They state what the own code promises, never what others send: bad input is an error.
-//! * While a test has switched a defect on they are silent, so that it shows what the defect leads to.
+//! The checks are disabled while a test has enabled a mutant (see [`super::mutant`]), so that the test
+//! observes the consequences of the injected defect rather than a panic.
 
 /// Asserts that an invariant holds.
 macro_rules! invariant {

@@ -1,18 +1,16 @@
-//! Texts as Java prints them: doubles, addresses, dates.
+//! Formats doubles, addresses and dates the way Java does.
 //!
-//! Scripts compare these texts, so they are rebuilt here to the byte.
-//!
-//! # Invariants
-//!
-//! * Every function is pure and total: any value has a text.
-//! * No time zone data below the sans-IO line: dates are in UTC.
+//! Scripts parse and compare ZooKeeper's output, so these functions reproduce it byte for byte. They are pure
+//! and accept any value. Dates are always in UTC, because time zone data would require I/O.
 
 use std::fmt::Write as _;
 use std::net::{IpAddr, SocketAddr};
 
-/// `Double.toString`: the shortest digits that read back as the same number,
-/// plain from 1.0E-3 up to (not including) 1.0E7 and in scientific form
-/// outside, always with one digit after the point.
+/// Formats a number like Java's `Double.toString`.
+///
+/// The result has the fewest digits that parse back to the same number, and at least one digit after the
+/// decimal point. Magnitudes from 1.0E-3 up to, but not including, 1.0E7 use plain notation. All others use
+/// scientific notation.
 pub fn java_double(value: f64) -> String {
     if value.is_nan() {
         return "NaN".to_owned();
@@ -34,9 +32,8 @@ pub fn java_double(value: f64) -> String {
     format!("{digits}{point}E{exponent}")
 }
 
-/// The mean of `sum` over `count` as `AvgMinMaxCounter.getAvg` gives it: the
-/// quotient as a double, rounded half up at four decimals; 0 when nothing was
-/// counted.
+/// Computes an average like ZooKeeper's `AvgMinMaxCounter.getAvg`: `sum / count`, rounded half up to four
+/// decimal places. Returns 0 if `count` is 0.
 pub fn java_average(sum: i64, count: u64) -> f64 {
     if count == 0 {
         return 0.0;
@@ -44,12 +41,12 @@ pub fn java_average(sum: i64, count: u64) -> f64 {
     round_half_up_4(sum as f64 / count as f64)
 }
 
-/// `BigDecimal.setScale(4, HALF_UP)` of the exact value of `value`.
+/// Rounds the exact value of `value` like Java's `BigDecimal.setScale(4, HALF_UP)`.
 fn round_half_up_4(value: f64) -> f64 {
     if !value.is_finite() || value.abs() >= 1e15 {
-        return value; // no fraction of four decimals left to round
+        return value; // a double this large has at most three decimal places
     }
-    // 60 digits hold every bit that can decide the fifth decimal exactly.
+    // Print 60 decimal places, so that the formatter's own rounding cannot affect the fifth.
     let exact = format!("{:.60}", value.abs());
     let Some((whole, fraction)) = exact.split_once('.') else {
         return value;
@@ -62,9 +59,9 @@ fn round_half_up_4(value: f64) -> f64 {
     text.parse::<f64>().unwrap_or(value).copysign(value)
 }
 
-/// `InetSocketAddress.toString` of a resolved address without a host name:
-/// `/127.0.0.1:2181`, `/[0:0:0:0:0:0:0:1]:2181` (Java 14 and later). An IPv4
-/// address mapped into IPv6 is printed as IPv4, as Java sees it.
+/// Formats an address like `InetSocketAddress.toString` in Java 14 and later does when there is no host name:
+/// `/127.0.0.1:2181` or `/[0:0:0:0:0:0:0:1]:2181`. As in Java, an IPv4-mapped IPv6 address is printed as
+/// IPv4.
 pub fn java_socket_address(address: SocketAddr) -> String {
     match address.ip().to_canonical() {
         IpAddr::V4(ip) => format!("/{ip}:{}", address.port()),
@@ -72,7 +69,8 @@ pub fn java_socket_address(address: SocketAddr) -> String {
     }
 }
 
-/// `InetAddress.getHostAddress`: IPv6 as eight groups without compression.
+/// Formats an address like Java's `InetAddress.getHostAddress`, which prints all eight groups of an IPv6
+/// address.
 pub fn java_ip(ip: IpAddr) -> String {
     match ip.to_canonical() {
         IpAddr::V4(ip) => ip.to_string(),
@@ -87,12 +85,13 @@ pub fn java_ip(ip: IpAddr) -> String {
     }
 }
 
+/// Weekday names, starting with Thursday because 1 January 1970 was a Thursday.
 const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
-/// `Date.toString` in UTC: `Fri Nov 20 08:14:32 UTC 2026`. `millis` are
-/// milliseconds since 1970.
+/// Formats a time like Java's `Date.toString` in UTC: `Fri Nov 20 08:14:32 UTC 2026`. `millis` is in
+/// milliseconds since the Unix epoch.
 pub fn java_date(millis: i64) -> String {
     let seconds = millis.div_euclid(1000);
     let (day, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
@@ -110,8 +109,7 @@ pub fn java_date(millis: i64) -> String {
     )
 }
 
-/// ISO 8601 as logback's `%d{ISO8601}` prints it, in UTC:
-/// `2026-11-20 08:14:32,123`.
+/// Formats a time like logback's `%d{ISO8601}` in UTC: `2026-11-20 08:14:32,123`.
 pub fn java_iso8601(millis: i64) -> String {
     let seconds = millis.div_euclid(1000);
     let (day, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
@@ -125,7 +123,8 @@ pub fn java_iso8601(millis: i64) -> String {
     )
 }
 
-/// RFC 3339 in UTC, as `restore --at` accepts it: `2026-11-20T08:14:32.123Z`. Such times sort as text.
+/// Formats a time as RFC 3339 in UTC, the format that `restore --at` accepts: `2026-11-20T08:14:32.123Z`.
+/// These strings sort chronologically.
 pub fn rfc3339(millis: i64) -> String {
     iso8601_to_rfc3339(&java_iso8601(millis))
 }
@@ -135,8 +134,10 @@ pub fn iso8601_to_rfc3339(time: &str) -> String {
     format!("{}Z", time.replace(' ', "T").replace(',', "."))
 }
 
-/// Days since 1970 as (year, month 1..12, day 1..31) of the Gregorian
-/// calendar, counted in eras of 400 years that begin on the first of March.
+/// Converts days since the Unix epoch to a Gregorian (year, month, day), where month and day start at 1.
+///
+/// The calculation uses 400-year eras and years that begin on 1 March, which puts the leap day at the end of
+/// the year.
 fn civil(days: i64) -> (i64, i64, i64) {
     let shifted = days.saturating_add(719_468);
     let era = shifted.div_euclid(146_097);
@@ -185,10 +186,10 @@ mod tests {
             (5, 1, "5.0"),
             (1, 3, "0.3333"),
             (2, 3, "0.6667"),
-            (1, 32, "0.0313"), // 0.03125, exact in binary: half goes up
+            (1, 32, "0.0313"), // 0.03125 is exact in binary, so this is a true tie
             (3, 32, "0.0938"), // 0.09375
             (1, 100_000, "0.0"),
-            (5, 100_000, "1.0E-4"), // the double of 0.00005 lies above it
+            (5, 100_000, "1.0E-4"), // the double nearest to 0.00005 is slightly greater
             (-1, 32, "-0.0313"),
             (99_999, 100_000, "1.0"),
             (i64::MAX, 1, "9.223372036854776E18"),

@@ -1,9 +1,7 @@
-//! Plain values shared by every module: numbers with a meaning, paths, ACLs, stats.
+//! Plain value types shared by all modules: IDs, zxids, paths, ACLs, stats and times.
 //!
-//! # Invariants
-//!
-//! * Nothing here does I/O, reads a clock or allocates without being asked to.
-//! * A number with a meaning is a newtype; parsing happens once, where input comes in.
+//! Nothing in this module does I/O or reads a clock. Numbers with a specific meaning are newtypes, so that
+//! they are parsed once, where the input arrives, and cannot be mixed up afterwards.
 
 pub mod acl;
 pub mod decision;

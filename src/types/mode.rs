@@ -1,31 +1,32 @@
-//! Create flags and the owner field's encodings (`CreateMode`, `EphemeralType`, `EphemeralTypeEmulate353`).
+//! Create modes, and the encodings of a znode's `ephemeralOwner` field (ZooKeeper's `CreateMode`,
+//! `EphemeralType` and `EphemeralTypeEmulate353`).
 //!
-//! # Invariants
-//!
-//! * Container and TTL encodings are recognised only as ZooKeeper does: the
-//!   container value always, the TTL form only with extended types enabled.
+//! The field normally holds a session ID, but ZooKeeper also uses it to mark container and TTL nodes. As in
+//! ZooKeeper, the container value is always recognized, and the TTL encodings only if extended types are
+//! enabled.
 
-/// The client's create flags.
+/// The kind of znode to create, as given by the `flags` field of a create request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CreateMode {
-    /// 0
+    /// Flag value 0.
     Persistent,
-    /// 1
+    /// Flag value 1.
     Ephemeral,
-    /// 2
+    /// Flag value 2.
     PersistentSequential,
-    /// 3
+    /// Flag value 3.
     EphemeralSequential,
-    /// 4
+    /// Flag value 4.
     Container,
-    /// 5
+    /// Flag value 5.
     PersistentTtl,
-    /// 6
+    /// Flag value 6.
     PersistentSequentialTtl,
 }
 
 impl CreateMode {
-    /// Decodes the flags field; `None` is BADARGUMENTS.
+    /// Decodes the `flags` field. Returns `None` for an unknown value, which the server answers with
+    /// BADARGUMENTS.
     pub fn from_flags(flags: i32) -> Option<CreateMode> {
         Some(match flags {
             0 => CreateMode::Persistent,
@@ -39,39 +40,39 @@ impl CreateMode {
         })
     }
 
-    /// Is the parent's counter appended to the name?
+    /// Returns whether a sequence number is appended to the node's name.
     pub fn is_sequential(self) -> bool {
         use CreateMode::*;
         matches!(self, PersistentSequential | EphemeralSequential | PersistentSequentialTtl)
     }
 
-    /// Does the node die with its session?
+    /// Returns whether the node is deleted when its session ends.
     pub fn is_ephemeral(self) -> bool {
         matches!(self, CreateMode::Ephemeral | CreateMode::EphemeralSequential)
     }
 
-    /// Does the node carry a time to live?
+    /// Returns whether the node has a time to live.
     pub fn is_ttl(self) -> bool {
         matches!(self, CreateMode::PersistentTtl | CreateMode::PersistentSequentialTtl)
     }
 }
 
-/// What the owner field of a znode means.
+/// The decoded `ephemeralOwner` field of a znode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Owner {
-    /// Field is 0.
+    /// A persistent node. The field is 0.
     Persistent,
-    /// Field is a session id.
+    /// An ephemeral node, with the ID of the session that owns it.
     Session(i64),
-    /// Field is the container mark.
+    /// A container node. The field is [`CONTAINER_OWNER`].
     Container,
-    /// Field carries a time to live in ms.
+    /// A TTL node, with its time to live in milliseconds.
     Ttl(i64),
 }
 
-/// The owner field of a container node.
+/// The value of the `ephemeralOwner` field that marks a container node.
 pub const CONTAINER_OWNER: i64 = i64::MIN;
-/// Longest time to live, ms.
+/// The longest time to live, in milliseconds. The encoding has 40 bits for it.
 pub const MAX_TTL: i64 = 0x00ff_ffff_ffff;
 const EXTENDED_MASK: i64 = 0xff00_0000_0000_0000_u64 as i64;
 const EXTENDED_BIT_TTL: i64 = 0;
@@ -79,14 +80,17 @@ const EXTENDED_FEATURE_SHIFT: u32 = 40;
 const EXTENDED_FEATURE_MASK: i64 = 0x00ff_ff00_0000_0000;
 
 impl Owner {
-    /// Reads the owner field. `extended` is `extendedTypesEnabled`, `emulate353` is `emulate353TTLNodes`, which needs it.
-    /// An extended feature other than TTL is read as a session id, never as an error.
+    /// Decodes an `ephemeralOwner` field.
+    ///
+    /// `extended` is the `extendedTypesEnabled` setting. `emulate353` is `emulate353TTLNodes`, which has an
+    /// effect only together with `extended`. A value that names an extended feature other than TTL is decoded
+    /// as a session ID, not as an error.
     pub fn decode(field: i64, extended: bool, emulate353: bool) -> Owner {
         if field == CONTAINER_OWNER {
             return Owner::Container;
         }
         if extended && emulate353 && field < 0 {
-            // Java takes the low forty bits in both encodings.
+            // ZooKeeper takes the TTL from the low 40 bits in both encodings.
             return Owner::Ttl(field & MAX_TTL);
         }
         if extended && field & EXTENDED_MASK == EXTENDED_MASK {
@@ -98,7 +102,8 @@ impl Owner {
         if field == 0 { Owner::Persistent } else { Owner::Session(field) }
     }
 
-    /// The owner field to store for a TTL of `ttl` ms (1..=[`MAX_TTL`]).
+    /// Returns the `ephemeralOwner` value for a TTL of `ttl` milliseconds, which must be between 1 and
+    /// [`MAX_TTL`].
     pub fn encode_ttl(ttl: i64) -> i64 {
         EXTENDED_MASK | (ttl & MAX_TTL)
     }

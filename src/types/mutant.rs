@@ -1,29 +1,29 @@
-//! Named defects that tests switch on to prove that they would notice.
+//! Named defects, called mutants, that a test can enable to prove that the test suite detects them.
 //!
-//! Without the cargo feature `mutants` (release builds, packages) [`on`] is a constant false
-//! and the compiler removes the defect.
+//! Production code calls [`on`] at the place where each defect is injected. Without the cargo feature
+//! `mutants`, as in release builds and packages, [`on`] is the constant `false` and the compiler removes the
+//! defective code.
 //!
 //! # Invariants
 //!
-//! * Every name in [`ALL`] stands in the production code, at its guard, and every defect there
-//!   has its name here.
+//! * [`ALL`] lists exactly the names that production code passes to [`on`].
 
-/// Every defect: its name, and what it breaks.
+/// The name of each mutant and a description of the defect that it injects.
 pub const ALL: &[(&str, &str)] = &[
     ("reply-before-sync", "a write is applied and answered before it is durable"),
     ("read-overtakes-write", "a read is answered before an earlier write of its session"),
     ("event-lost", "watch events are not delivered"),
-    ("event-unfiltered", "an event is delivered without the right to read"),
-    ("one-shot-stays", "a one-shot watch is not used up"),
+    ("event-unfiltered", "an event is delivered to a client without READ permission"),
+    ("one-shot-stays", "a one-shot watch is not removed when it fires"),
     ("cversion-skips-delete", "the client's cversion does not count deletes"),
     ("sequence-without-padding", "a sequence number is not padded to ten digits"),
     ("sequence-stops-in-multi", "the sequence counter does not wrap between the parts of a multi"),
     ("create2-logged-in-multi", "a create2 in a multi is logged with a type that ZooKeeper 3.6 skips"),
     ("multi-partial", "a failed multi applies its first parts"),
     ("acl-ignored", "WRITE is not checked"),
-    ("auth-empty", "an entry of scheme auth without anybody behind it is dropped instead of refused"),
-    ("hash-unmasked", "getACL shows digest hashes to those without ADMIN"),
-    ("network-wide", "every address lies in every network"),
+    ("auth-empty", "an auth ACL entry from an unauthenticated client is dropped instead of refused"),
+    ("hash-unmasked", "getACL shows digest hashes to clients without ADMIN"),
+    ("network-wide", "every address matches every network"),
     ("part-unchecked", "DELETE is not checked in a multi"),
     ("quota-ignored", "hard quotas are not enforced"),
     ("pause-expires", "a pause of the server counts as silence of its clients"),
@@ -31,8 +31,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("session-forgotten", "recovery forgets the sessions of the log"),
     ("zxid-in-auth-reply", "the reply to an auth packet carries a zxid"),
     ("error-code", "a missing parent is reported as NODEEXISTS"),
-    ("digest-stale", "a setData does not enter the digest"),
-    ("counter-overflows", "a leader counts its zxids on into the next epoch (ZOOKEEPER-1277)"),
+    ("digest-stale", "a setData does not update the digest"),
+    ("counter-overflows", "a leader's zxid counter overflows into the next epoch (ZOOKEEPER-1277)"),
     ("connections-end-with-role", "connections are closed at every election"),
     (
         "arrivals-before-resubmitted",
@@ -43,25 +43,25 @@ pub const ALL: &[(&str, &str)] = &[
     ("resubmitted-in-same-epoch", "a write is sent again to a leader that may still have it"),
     ("move-ignored", "a write is submitted again after its client has moved"),
     ("deaf-leader-stands-again", "a leader that cannot hear its followers is elected again"),
-    ("moved-session-writes", "a session writes from where it was before it moved"),
+    ("moved-session-writes", "a session can still write through the member that it has left"),
     ("learner-read-overtakes", "a learner answers a read before an earlier write of its session"),
     ("ack-before-sync", "a follower acknowledges a proposal before it is durable (ZOOKEEPER-4646)"),
     ("newleader-acked-early", "NEWLEADER is acknowledged before the history is durable (ZOOKEEPER-3911)"),
     ("epoch-before-history", "currentEpoch is written before the history of its leader (ZOOKEEPER-4643)"),
     ("epoch-acked-twice", "an epoch that was accepted before counts towards the quorum again"),
-    ("leads-against-newer", "a leader is established against a voter that knows more"),
-    ("leads-without-quorum", "a leader without a quorum leads on"),
-    ("commit-without-quorum", "a proposal is committed when anybody has it"),
-    ("proposals-to-synced-only", "proposals do not go to learners that are being brought up (Zab.tla)"),
-    ("outstanding-not-sent", "a learner that joins is not sent what is under way"),
-    ("diff-for-foreign-tail", "a learner with a foreign tail gets a DIFF (ZOOKEEPER-1154)"),
-    ("truncation-unchecked", "a cut that ended elsewhere is taken for done (ZOOKEEPER-3701)"),
-    ("window-hole", "the window of committed transactions keeps a hole (ZOOKEEPER-4925)"),
+    ("leads-against-newer", "a leader is established although a voter has a newer history"),
+    ("leads-without-quorum", "a leader keeps leading without a quorum"),
+    ("commit-without-quorum", "a proposal is committed as soon as any one member has it"),
+    ("proposals-to-synced-only", "proposals are not sent to learners that are synchronizing (Zab.tla)"),
+    ("outstanding-not-sent", "a joining learner is not sent the outstanding proposals"),
+    ("diff-for-foreign-tail", "a learner whose log has diverged gets a DIFF (ZOOKEEPER-1154)"),
+    ("truncation-unchecked", "a truncation that ends at the wrong zxid counts as done (ZOOKEEPER-3701)"),
+    ("window-hole", "the window of committed transactions has a gap (ZOOKEEPER-4925)"),
     ("hole-logged", "a proposal that does not follow the last one is logged"),
-    ("difference-served", "a replica whose digest differs goes on serving"),
-    ("vote-by-number", "votes are compared by the candidate's number alone"),
-    ("settled-unheard", "who looks does not hear members that have a role (ZOOKEEPER-1805)"),
-    ("doubtful-leads", "who doubts its log leads again because others follow it still"),
+    ("difference-served", "a replica keeps serving after a digest mismatch"),
+    ("vote-by-number", "votes are compared only by the candidate's server ID"),
+    ("settled-unheard", "a LOOKING member ignores members that already have a role (ZOOKEEPER-1805)"),
+    ("doubtful-leads", "a member that distrusts its log leads again because others still follow it"),
     (
         "joiner-keeps-observing",
         "a member that started as an observer keeps observing when it is made a voter",
@@ -81,90 +81,90 @@ pub const ALL: &[(&str, &str)] = &[
     ("frozen-leader-stays", "a leader with a frozen disk keeps leading"),
     ("frozen-successor-awaited", "a transfer waits for a frozen disk for syncLimit"),
     ("stalled-backlog-unbounded", "transactions pile up in front of a frozen disk"),
-    ("gives-way-to-slow-disks", "a leader gives way to followers whose disks are no better"),
-    ("slow-winner-gives-way", "members with slow disks give way to each other for ever"),
+    ("gives-way-to-slow-disks", "a leader steps down in favor of followers whose disks are no faster"),
+    ("slow-winner-gives-way", "members with slow disks keep yielding leadership to each other"),
     ("wrong-leader-kept", "a member keeps dialling an elected leader that supports another member"),
     (
         "lacking-leader-followed",
         "a member discards committed transactions to follow a leader that lacks them",
     ),
-    ("settled-silent", "members that have a role do not answer who looks (ZOOKEEPER-1732)"),
-    ("epoch-told-unwritten", "a leader tells its epoch before it is written (ZOOKEEPER-1291)"),
+    ("settled-silent", "members that have a role do not answer LOOKING members (ZOOKEEPER-1732)"),
+    ("epoch-told-unwritten", "a leader announces its epoch before writing it (ZOOKEEPER-1291)"),
     ("leads-while-establishing", "a leader serves before a quorum has its history (ZOOKEEPER-790)"),
     ("own-ack-early", "a leader counts itself before its log is synced"),
     ("diff-starts-late", "a DIFF leaves its first transaction out (ZOOKEEPER-2846)"),
     ("epoch-at-uptodate", "NEWLEADER is acknowledged without writing currentEpoch (ZOOKEEPER-1282)"),
-    ("memory-kept", "the tree is not taken to the log's end between two roles (ZOOKEEPER-2845)"),
-    ("old-site-wins", "a site that starts again elects a leader before it has heard the other site"),
+    ("memory-kept", "the tree is not brought up to the end of the log between roles (ZOOKEEPER-2845)"),
+    ("old-site-wins", "a restarted site elects a leader before it has heard from the other site"),
     ("survivor-confirms", "a lone survivor of a lost site lets its restarted members vote"),
-    ("failed-promotion-lingers", "a promotion begins on the word of members that no longer answer"),
+    ("failed-promotion-lingers", "a promotion relies on stale reports from members that no longer answer"),
     ("switch-loses-writes", "a planned switch does not wait until the standby site has every write"),
-    ("log-runs-on", "a member looks before its log is settled (ZOOKEEPER-4712)"),
+    ("log-runs-on", "a member starts an election while log writes are still pending (ZOOKEEPER-4712)"),
     ("applied-at-proposal", "a follower applies a proposal before its commit"),
-    ("broken-disk-receives", "a disk that fails while a snapshot comes is asked again by every leader"),
+    ("broken-disk-receives", "a member whose disk failed while receiving a snapshot keeps retrying"),
     ("snapshot-in-memory", "a leader's snapshot is not written (ZOOKEEPER-3642)"),
     ("epoch-unsynced", "an epoch file is replaced without a sync"),
     ("segment-name-unsynced", "the name of a log segment is not synced (LazyFS 7)"),
-    ("torn-tail-refused", "a torn record at the end of the log refuses the start (ZOOKEEPER-2560)"),
-    ("emptied-disk-trusted", "an emptied disk votes (ZOOKEEPER-2325)"),
-    ("damaged-member-votes", "a member whose files are damaged votes before it has learned from a leader"),
-    ("emptied-member-votes", "an emptied disk votes although others have transactions"),
+    ("torn-tail-refused", "a torn record at the end of the log prevents startup (ZOOKEEPER-2560)"),
+    ("emptied-disk-trusted", "a member whose disk was wiped votes (ZOOKEEPER-2325)"),
+    ("damaged-member-votes", "a member with damaged files votes before it has synchronized with a leader"),
+    ("emptied-member-votes", "a member whose disk was wiped votes although others have transactions"),
     ("empty-members-elect", "empty members start a new ensemble without waiting for the other voters"),
     ("standalone-data-ignored", "the data of a former standalone server do not count as history"),
     ("last-copy-unelected", "empty members never vote for the only member that has data"),
     ("lost-log-disk-unnoticed", "a member whose dataLogDir was emptied votes with its snapshots"),
     ("marks-lag", "under steady writes the durable marks lag, so old damage looks like an interrupted write"),
-    ("unadopted-trusted", "an emptied disk votes when a leader has filled it, before it adopts an epoch"),
+    ("unadopted-trusted", "a wiped member votes after receiving data but before adopting an epoch"),
     ("snapshot-without-sessions", "a snapshot has no sessions (ZOOKEEPER-3144)"),
     ("snapshot-lacks-acl", "a snapshot lacks ACLs (ZOOKEEPER-4846)"),
     ("pzxid-forgotten", "a snapshot is read without pzxid (ZOOKEEPER-3125)"),
     ("cversion-forgotten", "a snapshot is read without cversion (ZOOKEEPER-1046)"),
-    ("set-watches-silent", "watches set again do not tell what changed meanwhile"),
-    ("touches-unheard", "a leader does not hear of sessions at learners"),
-    ("accepted-forgotten", "a start takes currentEpoch for acceptedEpoch"),
-    ("epoch-acked-unwritten", "ACKEPOCH leaves before acceptedEpoch is written"),
+    ("set-watches-silent", "restored watches do not report changes made while the client was away"),
+    ("touches-unheard", "a leader ignores session activity reported by learners"),
+    ("accepted-forgotten", "at startup, currentEpoch is used as acceptedEpoch"),
+    ("epoch-acked-unwritten", "ACKEPOCH is sent before acceptedEpoch is written"),
     ("newleader-first", "NEWLEADER is queued before the history (ZOOKEEPER-3104)"),
-    ("unlogged-before-uptodate", "what comes between NEWLEADER and UPTODATE is not logged (ZOOKEEPER-1319)"),
-    ("sync-failure-ignored", "a failed sync of the log is taken for done (fsyncgate)"),
+    ("unlogged-before-uptodate", "proposals between NEWLEADER and UPTODATE are not logged (ZOOKEEPER-1319)"),
+    ("sync-failure-ignored", "a failed sync of the log is treated as successful (fsyncgate)"),
     ("sync-unconfirmed", "a sync is answered without a quorum (ZOOKEEPER-2136)"),
     ("commit-overtakes-unconfirmed-sync", "a later commit is sent while a sync waits for its round of pings"),
     ("cut-off-member-answers", "a member that is cut off keeps answering its clients"),
     ("lease-too-long", "a member that is cut off answers for two thirds of a session's timeout"),
     ("silent-learner-unawaited", "a session at a silent learner expires one timeout after its last report"),
-    ("silent-observer-unreported", "a relay does not tell the leader how far it has heard its observers"),
+    ("silent-observer-unreported", "a relay does not report to the leader which observers have answered"),
     ("sync-after-later-commits", "SYNC is sent after all commits that one acknowledgement completes"),
     ("sync-after-later-proposals", "a sync waits for writes that were admitted after it in the same step"),
     ("cut-keeps-snapshots", "a truncation leaves later snapshots (ZOOKEEPER-4837)"),
-    ("lagging-server-taken", "a client is taken that has seen more"),
-    ("upgrade-untold", "the ensemble is not told that a local session is its own now (ZOOKEEPER-1208)"),
+    ("lagging-server-taken", "a server accepts a client that has seen a newer zxid"),
+    ("upgrade-untold", "the upgrade of a local session is not announced to the ensemble (ZOOKEEPER-1208)"),
     ("ended-session-writes", "a session that the ensemble has ended writes as if it were a local one"),
-    ("damage-cut", "damage in the middle of the log is cut off like a torn end"),
-    ("cut-at-damage", "a truncation takes a damaged record for the log's end (ZOOKEEPER-3701)"),
-    ("neighbours-behind-damage", "what a damaged log hides is said not to exist"),
+    ("damage-cut", "damage in the middle of the log is truncated like a torn tail"),
+    ("cut-at-damage", "a truncation mistakes a damaged record for the end of the log (ZOOKEEPER-3701)"),
+    ("neighbours-behind-damage", "transactions after a damaged log record are reported as nonexistent"),
     ("record-sum-ignored", "the checksum of a log record is not compared"),
-    ("failed-sync-forgotten", "what a failed sync left in the page cache is called durable after a restart"),
-    ("damaged-snapshot-skipped", "an older snapshot is gone on from though the logs lack what followed it"),
+    ("failed-sync-forgotten", "data left in the page cache by a failed sync counts as durable after a restart"),
+    ("damaged-snapshot-skipped", "recovery uses an older snapshot although the logs after it are missing"),
     ("snapshot-sum-ignored", "the checksum of a snapshot is not compared"),
     ("observer-unlogged", "an observer applies without logging"),
     ("serves-before-synced", "a learner serves before it has its leader's history"),
-    ("informed-otherwise", "observers are sent other bytes than followers"),
-    ("ping-ahead", "the answer to a ping carries a zxid that is not there yet"),
+    ("informed-otherwise", "observers are sent different bytes than followers"),
+    ("ping-ahead", "the reply to a ping carries a zxid that has not been reached yet"),
     ("answer-of-another", "a write is answered with the zxid of the transaction before its own"),
-    ("crowd-ends-at-once", "sessions that end together end in one step, and each looks through all changes"),
+    ("crowd-ends-at-once", "sessions that expire together are closed in one step, each scanning all changes"),
     ("large-session-ends-at-once", "all ephemerals of a session are deleted in one step"),
     ("close-in-two-transactions", "ephemerals of a closing session are deleted before its close"),
     ("close-overtaken", "a later request of a learner is admitted before the close that it forwarded"),
     ("expiry-waits-for-idle", "sessions, containers and TTL nodes expire only while no request waits"),
     ("applied-changes-pile-up", "long multis in a row keep the changes of applied ones from being freed"),
     ("acl-checks-unbounded", "a step of a multi counts its parts, but not the cost of their ACL checks"),
-    ("listing-at-once", "a long list of children is made under one hold of the tree"),
+    ("listing-at-once", "a long list of children is encoded without releasing the tree's lock"),
     ("watches-go-at-once", "all watches of a closed connection are freed in one step"),
     ("watches-go-before-election", "a member that loses its leader frees all watches before it votes"),
     ("expiry-scan-at-once", "all containers and TTL nodes are scanned in one step"),
     ("acls-counted-anew", "metrics go through all ACLs under the tree's lock"),
     ("descendants-counted-anew", "getAllChildrenNumber goes through all children"),
-    ("log-searched-from-start", "a learner's place is found by reading the whole log segment"),
-    ("held-reads-at-once", "a follower answers all reads behind a write in one step"),
+    ("log-searched-from-start", "a learner's position is found by reading the whole log segment"),
+    ("held-reads-at-once", "a follower answers all reads queued after a write in one step"),
     ("events-at-once", "all notifications of a transaction are queued in one step"),
     ("multi-admitted-at-once", "all parts of a multi are admitted in one step"),
     ("multi-applied-at-once", "all parts of a multi are applied in one step"),
@@ -184,22 +184,22 @@ mod switch {
         static HERE: Cell<Option<&'static str>> = const { Cell::new(None) };
     }
 
-    /// Is the defect switched on for this thread, or for the process?
+    /// Returns whether the named mutant is enabled, for this thread or for the whole process.
     pub fn on(name: &str) -> bool {
         HERE.get() == Some(name) || EVERYWHERE.get().is_some_and(|n| n == name)
     }
 
-    /// Is any defect switched on?
+    /// Returns whether any mutant is enabled.
     pub fn is_any_on() -> bool {
         HERE.get().is_some() || EVERYWHERE.get().is_some()
     }
 
-    /// Switches a defect on (or all off) for the calling thread.
+    /// Enables a mutant for the calling thread. `None` disables it again.
     pub fn here(name: Option<&'static str>) {
         HERE.set(name);
     }
 
-    /// Switches a defect on for the whole process, once.
+    /// Enables a mutant for the whole process. Only the first call has an effect.
     pub fn everywhere(name: String) {
         let _ = EVERYWHERE.set(name);
     }
@@ -208,14 +208,14 @@ mod switch {
 #[cfg(feature = "mutants")]
 pub use switch::{everywhere, here, is_any_on, on};
 
-/// Is the defect switched on? Never in a build without the feature.
+/// Returns whether the named mutant is enabled, which it never is without the `mutants` feature.
 #[cfg(not(feature = "mutants"))]
 #[inline(always)]
 pub const fn on(_: &str) -> bool {
     false
 }
 
-/// Is any defect switched on? Never in a build without the feature.
+/// Returns whether any mutant is enabled, which is never the case without the `mutants` feature.
 #[cfg(not(feature = "mutants"))]
 #[inline(always)]
 pub const fn is_any_on() -> bool {

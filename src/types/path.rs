@@ -1,33 +1,32 @@
-//! Znode paths: validation as `PathUtils.validatePath`, and cutting.
+//! Validation and splitting of znode paths. Validation follows ZooKeeper's `PathUtils.validatePath`.
 //!
-//! # Invariants
-//!
-//! * A valid path starts with `/`, has no trailing `/` (but the root), no empty,
-//!   `.` or `..` component, and none of the characters that ZooKeeper refuses.
+//! A valid path starts with `/` and, unless it is the root, does not end with `/`. It has no empty, `.` or
+//! `..` components, and none of the characters that ZooKeeper forbids.
 
-/// Why a path is no znode path.
+/// The reason why a string is not a valid znode path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PathError {
-    /// Zero length.
+    /// The path is empty.
     Empty,
-    /// Does not start with `/`.
+    /// The path does not start with `/`.
     NoSlash,
-    /// Ends with `/` and is not the root.
+    /// The path ends with `/` and is not the root.
     TrailingSlash,
-    /// `//` inside.
+    /// The path contains `//`.
     EmptyComponent,
-    /// `.` or `..` component.
+    /// The path has a `.` or `..` component.
     Relative,
-    /// A character that znode names may not have.
+    /// The path contains a character that is not allowed in znode names.
     Character(char),
 }
 
-/// Is `path` the znode `top`, or below it?
+/// Returns whether `path` is `top` itself or one of its descendants.
 pub fn is_at_or_below(path: &str, top: &str) -> bool {
     top == "/" || path.strip_prefix(top).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Checks a path. Non-BMP characters are surrogate pairs in Java and refused there.
+/// Validates a path. Characters outside the Basic Multilingual Plane are rejected, because ZooKeeper sees
+/// them as surrogate pairs and forbids those.
 pub fn validate(path: &str) -> Result<(), PathError> {
     if is_usual(path.as_bytes()) {
         return Ok(());
@@ -57,7 +56,8 @@ pub fn validate(path: &str) -> Result<(), PathError> {
     }
 }
 
-/// Printable ASCII without anything that needs a second look: one pass without a branch.
+/// The fast path of [`validate`], with a branch-free loop. Returns `true` for a valid path of printable ASCII
+/// in which no component starts with a dot. If it returns `false`, the path needs the full check.
 fn is_usual(path: &[u8]) -> bool {
     let [b'/', rest @ ..] = path else { return false };
     let [.., last] = rest else { return false };
@@ -68,7 +68,8 @@ fn is_usual(path: &[u8]) -> bool {
     !odd && *last != b'/'
 }
 
-/// As [`validate`], for a create: a sequential path may end in `/` because the counter follows.
+/// Like [`validate`], for the path of a create. The path of a sequential node may end with `/`, because the
+/// sequence number is appended to it.
 pub fn validate_create(path: &str, sequential: bool) -> Result<(), PathError> {
     if sequential && path.ends_with('/') {
         let mut with_digit = String::with_capacity(path.len() + 1);
@@ -84,8 +85,8 @@ fn allowed(c: char) -> bool {
     !matches!(c as u32, 0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..=0xffff | 0x10000..)
 }
 
-/// Parent and last component: `/a/b` gives (`/a`, `b`), `/a` gives (`/`, `a`).
-/// `None` for the root, the empty path and paths without a slash.
+/// Splits a path into its parent and its last component: `/a/b` gives (`/a`, `b`), and `/a` gives (`/`, `a`).
+/// Returns `None` for the root, the empty path, and paths without a slash.
 pub fn split(path: &str) -> Option<(&str, &str)> {
     let at = path.rfind('/')?;
     if path.len() == 1 {
@@ -95,7 +96,8 @@ pub fn split(path: &str) -> Option<(&str, &str)> {
     Some((parent, &path[at + 1..]))
 }
 
-/// First component of a path, the "namespace" of metrics: `/a/b` gives `a`; `None` for the root.
+/// Returns the first component of a path, which metrics call its namespace: `/a/b` gives `a`. Returns `None`
+/// for the root.
 pub fn top(path: &str) -> Option<&str> {
     let rest = path.strip_prefix('/')?;
     let first = rest.split('/').next()?;

@@ -1,46 +1,44 @@
-//! What the operating system tells about the process, as plain values.
-//!
-//! # Invariants
-//!
-//! * A fact that could not be learned is `None`, never a made-up number.
+//! Information that the operating system provides about this process, as plain values. A value that could not
+//! be determined is `None`.
 
-/// Figures of the process at one moment.
+/// The resource usage of the process at one point in time.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct ProcessFigures {
-    /// CPU time used, seconds, user and system.
+    /// Total user and system CPU time, in seconds.
     pub cpu_seconds: Option<f64>,
-    /// When the process started, seconds since 1970.
+    /// The start time of the process, in seconds since the Unix epoch.
     pub start_time_seconds: Option<f64>,
-    /// Open file descriptors.
+    /// Number of open file descriptors.
     pub open_fds: Option<u64>,
-    /// Most file descriptors the process may open.
+    /// Maximum number of file descriptors that the process may open.
     pub max_fds: Option<u64>,
-    /// Virtual memory, bytes.
+    /// Virtual memory size, in bytes.
     pub virtual_bytes: Option<u64>,
-    /// Resident memory, bytes.
+    /// Resident memory size, in bytes.
     pub resident_bytes: Option<u64>,
     pub threads: Option<u64>,
 }
 
-/// Facts about the machine and the account, for `envi`.
+/// Information about the host and the user account, for the `envi` command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EnvironmentFacts {
-    /// The machine's name.
+    /// The host name.
     pub host_name: Option<String>,
-    /// Kernel release.
+    /// The kernel release.
     pub os_version: Option<String>,
     /// The account that runs the server.
     pub user_name: Option<String>,
-    /// Its home directory.
+    /// The home directory of that account.
     pub user_home: Option<String>,
     /// The working directory.
     pub user_dir: Option<String>,
-    /// Directory of temporary files.
+    /// The directory for temporary files.
     pub temp_dir: Option<String>,
-    /// Memory the process may use (its control group's, or the machine's), bytes.
+    /// The memory available to the process, in bytes. This is the limit of its cgroup if there is one, and
+    /// otherwise the host's memory.
     pub memory_limit: Option<u64>,
-    /// What of that is not in use, bytes.
+    /// The part of `memory_limit` that is not in use, in bytes.
     pub memory_free: Option<u64>,
-    /// Resident memory of the process, bytes.
+    /// Resident memory size of the process, in bytes.
     pub resident: Option<u64>,
 }

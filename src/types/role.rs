@@ -1,26 +1,26 @@
-//! What a server is to its clients and to its ensemble.
+//! The role that a server currently has, as reported to clients and operators.
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub enum ServerRole {
-    /// It is no member of an ensemble.
+    /// The server is not part of an ensemble.
     #[default]
     Standalone,
-    /// It looks for a leader.
+    /// The server is taking part in a leader election.
     Looking,
-    /// It leads.
+    /// The server leads the ensemble.
     Leader,
-    /// It follows the leader and votes.
+    /// The server follows the leader and has a vote.
     Follower,
-    /// It follows the leader without a vote.
+    /// The server follows the leader and has no vote.
     Observer,
-    /// It is cut off from the quorum, and serves reads to clients that accept that.
+    /// The server has lost contact with the quorum, and serves reads to clients that allow read-only mode.
     ReadOnly,
-    /// It takes part no more: its storage failed, or it was told to stop.
+    /// The server no longer participates, because its storage failed or it was asked to stop.
     Stopped,
 }
 
 impl ServerRole {
-    /// The word after `Mode: ` of `srvr` (`ServerStats.getServerState`).
+    /// Returns the text that `srvr` prints after `Mode:` (ZooKeeper's `ServerStats.getServerState`).
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Standalone => "standalone",

@@ -1,14 +1,16 @@
-//! Why a session ended.
+//! The reasons for which a session can end.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The cause of a session's end. The transaction does not record it, so members know it to different degrees. The
-/// greatest value that any member reports is the most precise one.
+/// The reason why a session ended.
+///
+/// The transaction does not record the reason, so some members know it more precisely than others. The
+/// variants are ordered so that the greatest value reported by any member is the most precise.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum SessionEnd {
-    /// Not by the client. Only the member that decided it knows more.
+    /// A server ended the session. Only the member that made the decision knows the exact reason.
     ByServer,
     Expired,
     ByOperator,

@@ -1,58 +1,54 @@
-//! When a request reached each stage of its way through the server.
+//! The times at which a request reached each stage of processing, for latency metrics.
 //!
-//! # Invariants
-//!
-//! * Times are of one monotonic clock; its start, `Instant(0)`, means "not
-//!   reached".
-//! * A later stage never precedes an earlier one; a difference is 0, never
-//!   negative, whatever the clock did.
+//! All times come from the same monotonic clock. `Instant(0)` means that a stage was not reached. If a later
+//! stage has an earlier timestamp, the duration between the two is zero rather than negative.
 
 use super::Instant;
 
-/// The moments of one request.
+/// The stage timestamps of one request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StageTimes {
-    /// The last byte of its frame was read (`Request.createTime`).
+    /// When the last byte of the request was read (ZooKeeper's `Request.createTime`).
     pub received: Instant,
-    /// The core turned it into a transaction, or refused it.
+    /// When the core turned the request into a transaction, or refused it.
     pub admitted: Instant,
-    /// Its transaction is durable here (a sync has completed).
+    /// When the transaction became durable on this server.
     pub logged: Instant,
-    /// A quorum has it.
+    /// When the transaction was committed.
     pub committed: Instant,
-    /// The tree shows it.
+    /// When the transaction was applied to the tree.
     pub applied: Instant,
-    /// Its reply was put into the connection's out-buffer.
+    /// When the reply was added to the connection's output buffer.
     pub replied: Instant,
 }
 
 impl StageTimes {
-    /// The stages of a request whose frame was complete at `now`.
+    /// Returns the timestamps of a request that was received at `now`.
     pub fn received_at(now: Instant) -> Self {
         Self { received: now, ..Self::default() }
     }
 
-    /// Nanoseconds from `from` to `to`; `None` when one was not reached.
+    /// Returns the nanoseconds from `from` to `to`, or `None` if either stage was not reached.
     pub fn between(from: Instant, to: Instant) -> Option<u64> {
         (from.0 != 0 && to.0 != 0).then(|| to.0.saturating_sub(from.0))
     }
 
-    /// Nanoseconds from the frame to the reply: ZooKeeper's request latency.
+    /// Returns the nanoseconds from receipt to reply, which is what ZooKeeper reports as request latency.
     pub fn latency(&self) -> Option<u64> {
         Self::between(self.received, self.replied)
     }
 
-    /// Nanoseconds from the frame to the admitted transaction.
+    /// Returns the nanoseconds from receipt to admission.
     pub fn queued(&self) -> Option<u64> {
         Self::between(self.received, self.admitted)
     }
 
-    /// Nanoseconds from the admitted transaction to the completed sync.
+    /// Returns the nanoseconds from admission until the transaction was durable.
     pub fn syncing(&self) -> Option<u64> {
         Self::between(self.admitted, self.logged)
     }
 
-    /// Nanoseconds from the commit to the applied change.
+    /// Returns the nanoseconds from the commit until the transaction was applied.
     pub fn applying(&self) -> Option<u64> {
         Self::between(self.committed, self.applied)
     }

@@ -1,56 +1,54 @@
-//! The two stat records: what a client sees and what a snapshot keeps.
+//! The two forms of a znode's metadata: the one that clients see, and the one that snapshots store.
 //!
-//! # Invariants
-//!
-//! * [`StatPersisted::cversion`] counts child creates only; the client's view is
-//!   `2 * stored - children`, made by the tree, never stored.
+//! They differ in the meaning of `cversion`. [`StatPersisted::cversion`] counts only the creation of
+//! children. Clients see creates plus deletes, which the tree computes as `2 * stored - children`.
 
-/// What a client sees of a znode (`data.Stat`): 68 bytes on the wire.
+/// The metadata of a znode as clients see it (ZooKeeper's `data.Stat`). It takes 68 bytes on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Stat {
-    /// Zxid that created the node.
+    /// The zxid of the transaction that created the node.
     pub czxid: i64,
-    /// Zxid that last set its data.
+    /// The zxid of the transaction that last set the node's data.
     pub mzxid: i64,
-    /// Leader's wall time at creation, ms since 1970.
+    /// The leader's wall-clock time when the node was created, in milliseconds since the Unix epoch.
     pub ctime: i64,
-    /// Leader's wall time at the last set, ms since 1970.
+    /// The leader's wall-clock time when the data was last set, in milliseconds since the Unix epoch.
     pub mtime: i64,
     /// Data version.
     pub version: i32,
-    /// Child version: creates plus deletes of children.
+    /// Child version: the number of times that a child was created or deleted.
     pub cversion: i32,
     /// ACL version.
     pub aversion: i32,
-    /// Owning session; 0 for persistent, container and TTL nodes.
+    /// The session that owns the node, or 0 for persistent, container and TTL nodes.
     pub ephemeral_owner: i64,
-    /// Bytes of data, 0 for null data.
+    /// Length of the data in bytes, or 0 if the data is null.
     pub data_length: i32,
     /// Number of children.
     pub num_children: i32,
-    /// Zxid that last created or deleted a child.
+    /// The zxid of the transaction that last created or deleted a child.
     pub pzxid: i64,
 }
 
-/// What a snapshot keeps of a znode (`data.StatPersisted`): 60 bytes.
+/// The metadata of a znode as snapshots store it (ZooKeeper's `data.StatPersisted`). It takes 60 bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StatPersisted {
-    /// Zxid that created the node.
+    /// The zxid of the transaction that created the node.
     pub czxid: i64,
-    /// Zxid that last set its data.
+    /// The zxid of the transaction that last set the node's data.
     pub mzxid: i64,
-    /// Wall time at creation, ms since 1970.
+    /// The wall-clock time when the node was created, in milliseconds since the Unix epoch.
     pub ctime: i64,
-    /// Wall time at the last set, ms since 1970.
+    /// The wall-clock time when the data was last set, in milliseconds since the Unix epoch.
     pub mtime: i64,
     /// Data version.
     pub version: i32,
-    /// Raw child version: creates only.
+    /// Stored child version: the number of times that a child was created.
     pub cversion: i32,
     /// ACL version.
     pub aversion: i32,
-    /// Raw owner field: session id, or the container or TTL encoding of [`super::Owner`].
+    /// The raw owner field: a session ID, or the encoding of a container or TTL node (see [`super::Owner`]).
     pub ephemeral_owner: i64,
-    /// Zxid that last created or deleted a child.
+    /// The zxid of the transaction that last created or deleted a child.
     pub pzxid: i64,
 }

@@ -1,16 +1,18 @@
-//! Escaping of text that a client chose, for every output that a person or a line-oriented script reads.
+//! Escapes client-supplied text before it is shown to a person or passed to a line-oriented script.
 //!
-//! Watched paths, ACL ids, user names and data may contain any character. Printed as they are, they could drive the
-//! operator's terminal or pass for a line of the server's own.
+//! Watched paths, ACL IDs, user names and data may contain any character. If they were printed unchanged,
+//! they could send control sequences to the operator's terminal, or be mistaken for a line of the server's
+//! own output.
 //!
-//! Only [control characters](is_control) change, so ordinary text keeps ZooKeeper's formats. The escapes are JSON's
-//! (`\n`, `\r`, `\t`, `\u001b`), which lets a JSON document pass through [`escape_lines`] without changing its value.
+//! Only [control characters](is_control) are escaped, so ordinary text keeps ZooKeeper's format. The escapes
+//! are those of JSON (`\n`, `\r`, `\t`, `\u001b`), so a JSON document can pass through [`escape_lines`]
+//! without changing its value.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// Whether a character acts on the display: C0, DEL and C1, the line and paragraph separators, and the controls that
-/// override the direction of the text after them.
+/// Returns whether a character can affect the display. This covers the C0 and C1 controls, DEL, the Unicode
+/// line and paragraph separators, and the bidirectional overrides and isolates.
 pub fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -20,15 +22,17 @@ pub fn escape(value: &str) -> Cow<'_, str> {
     escape_where(value, is_control)
 }
 
-/// Escapes finished output, whose line feeds and tabs are its layout. Values that may contain those two have to go
-/// through [`escape`] first.
+/// Escapes complete output but keeps its line feeds and tabs, which form its layout. Values that may contain
+/// those two characters must go through [`escape`] first.
 pub fn escape_lines(output: &str) -> Cow<'_, str> {
     escape_where(output, |c| is_control(c) && !matches!(c, '\n' | '\t'))
 }
 
-/// Escapes a value that identifies something, such as the label of a metric: different values stay different.
+/// Escapes a value that is used as an identifier, such as a metric label, so that distinct values remain
+/// distinct.
 ///
-/// Every control character becomes `\uXXXX`, and so does a backslash that would be mistaken for the start of one.
+/// Every control character becomes `\uXXXX`. So does a backslash that could be mistaken for the start of such
+/// an escape.
 pub fn escape_key(key: &str) -> Cow<'_, str> {
     if !key.contains(is_control) && !key.contains("\\u") {
         return Cow::Borrowed(key);

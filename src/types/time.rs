@@ -1,36 +1,38 @@
-//! Own time values: below the sans-IO line nobody asks a clock.
+//! Time values for the code that does no I/O. That code never reads a clock; the I/O layer or the simulator
+//! passes the time in.
 //!
 //! # Invariants
 //!
-//! * [`Instant`] is monotonic nanoseconds since a start that the caller chose
-//!   (process start, or the start of a simulation). It never jumps.
-//! * Wall time only ever ends in `TxnHeader.time`, TTL comparison and log texts.
+//! * [`Instant`] is monotonic. It counts nanoseconds from an origin that the caller chooses, such as the
+//!   start of the process or of a simulation.
+//! * Wall-clock time can jump, so it is used only for timestamps (in transaction headers and logs) and for
+//!   TTL expiry, never for timeouts.
 
 use std::ops::{Add, Sub};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Monotonic time in nanoseconds since the owner's start.
+/// A point in monotonic time, in nanoseconds since the clock's origin.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Instant(pub u64);
 
 impl Instant {
-    /// Milliseconds since the start, rounded down.
+    /// Returns the milliseconds since the origin, rounded down.
     pub const fn millis(self) -> u64 {
         self.0 / 1_000_000
     }
 
-    /// The instant `ms` milliseconds after the start.
+    /// Returns the instant `ms` milliseconds after the origin.
     pub const fn from_millis(ms: u64) -> Instant {
         Instant(ms.saturating_mul(1_000_000))
     }
 
-    /// The instant `duration` earlier, unless that is before the start.
+    /// Returns the instant that is `duration` earlier, or `None` if that would be before the origin.
     pub fn checked_sub(self, duration: Duration) -> Option<Instant> {
         self.0.checked_sub(u64::try_from(duration.as_nanos()).ok()?).map(Instant)
     }
 
-    /// Time since `earlier`, zero if that lies in the future.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later than `self`.
     pub const fn since(self, earlier: Instant) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
@@ -50,21 +52,22 @@ impl Sub<Instant> for Instant {
     }
 }
 
-/// The two clocks, read together by the I/O layer and handed in with every input.
+/// The current monotonic and wall-clock time. The I/O layer reads both together and passes them in with every
+/// input.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Now {
-    /// Monotonic time: time-outs, latencies, session expiry.
+    /// Monotonic time, used for timeouts, latencies and session expiry.
     pub mono: Instant,
-    /// Milliseconds since 1970: ctime, mtime, TTL. May go backwards.
+    /// Milliseconds since the Unix epoch, used for ctime, mtime and TTLs. This clock may go backwards.
     pub wall_ms: i64,
 }
 
-/// Lets something pass once in a while, whichever thread asks.
+/// A thread-safe rate limiter that allows one event per interval, such as one log line.
 #[derive(Debug, Default)]
 pub struct OnceEvery(AtomicU64);
 
 impl OnceEvery {
-    /// Did nothing pass for `ms` milliseconds?
+    /// Returns `true`, and starts a new interval of `ms` milliseconds, if the previous interval has ended.
     pub fn passes(&self, now: Instant, ms: u64) -> bool {
         let (next, now) = (self.0.load(Relaxed), now.millis());
         now >= next && self.0.compare_exchange(next, now.saturating_add(ms), Relaxed, Relaxed).is_ok()

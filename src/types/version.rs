@@ -1,8 +1,8 @@
-//! The version texts that clients, scripts and dashboards read.
+//! The version strings that clients, scripts and dashboards read.
 //!
-//! ZooKeeper's version line is `<release>-<revision>, built on <date>`, and tools take the digits before the first
-//! `-`. Ours therefore begins with the ZooKeeper release that it is compatible with. `packaging/build.rs` supplies the
-//! commit and the date.
+//! ZooKeeper's version line is `<release>-<revision>, built on <date>`, and tools parse the digits before the
+//! first `-`. Oxkeeper's version line therefore begins with the ZooKeeper release that it is compatible with.
+//! `packaging/build.rs` supplies the commit and the date.
 
 /// The release of Apache ZooKeeper that this server is compatible with.
 pub const COMPATIBLE_VERSION: &str = "3.9.5";

@@ -1,40 +1,40 @@
-//! Transaction ids: epoch in the upper, counter in the lower 32 bits.
+//! Transaction IDs (zxids), which hold the leader's epoch in the upper 32 bits and a counter in the lower 32
+//! bits.
 //!
-//! # Invariants
-//!
-//! * Order of zxids is the order of transactions; comparison is signed, as Java's.
+//! Zxids define the order of transactions. They are compared as signed integers, as in ZooKeeper.
 
 use std::fmt;
 
-/// A ZooKeeper transaction id. Signed as on the wire; real ids are positive.
+/// A ZooKeeper transaction ID. It is signed, as on the wire, but the zxid of a real transaction is always
+/// positive.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Zxid(pub i64);
 
 impl Zxid {
-    /// The state before any transaction.
+    /// The zxid of a tree to which no transaction has been applied.
     pub const ZERO: Zxid = Zxid(0);
 
-    /// The counter that no transaction of an ensemble has: its leader steps down before
-    /// (`XidRolloverException`).
+    /// The highest counter value. No transaction in an ensemble has it, because the leader steps down first
+    /// (ZooKeeper's `XidRolloverException`).
     pub const EPOCH_END: u32 = u32::MAX;
 
-    /// Builds a zxid from its two halves.
+    /// Builds a zxid from an epoch and a counter.
     pub const fn new(epoch: u32, counter: u32) -> Zxid {
         Zxid((((epoch as u64) << 32) | counter as u64) as i64)
     }
 
-    /// The leader's epoch.
+    /// Returns the epoch of the leader that issued this zxid.
     pub const fn epoch(self) -> u32 {
         ((self.0 as u64) >> 32) as u32
     }
 
-    /// The position within the epoch; 0 is reserved for NEWLEADER.
+    /// Returns the position within the epoch. The value 0 is reserved for NEWLEADER.
     pub const fn counter(self) -> u32 {
         self.0 as u32
     }
 
-    /// The following zxid of the same epoch, `None` when the counter is used up
-    /// (the leader must step down and open a new epoch).
+    /// Returns the next zxid in the same epoch, or `None` if the counter is exhausted. The leader must then
+    /// step down, so that a new epoch begins.
     pub const fn next(self) -> Option<Zxid> {
         if self.counter() == u32::MAX { None } else { Some(Zxid(self.0 + 1)) }
     }

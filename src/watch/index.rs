@@ -1,16 +1,18 @@
-//! From the hash of a key to the number of a record.
+//! A sharded hash index that maps keys to record numbers.
 //!
-//! # Invariants
+//! The index does not store keys. Each entry holds only the record number and a 32-bit *tag* taken from the
+//! key's hash. When a tag matches, the caller compares the real key.
 //!
-//! * The index is cut into shards, each growing and shrinking by itself: no single change pays for the whole.
-//! * An entry is a number and 32 bits of its key's hash: growing reads no records. Whoever owns them compares keys.
+//! Each shard grows and shrinks independently and rehashes from the stored tags alone, so no single change
+//! has to rehash the whole index or read any records.
 
 use hashbrown::HashTable;
 
-/// Shards, a power of two: with 10 million records one growth moves 10 thousand entries.
+/// Number of shards, which must be a power of two. With 10 million records, growing one shard moves about
+/// 10,000 entries.
 const SHARDS: usize = 1024;
 
-/// A shard with room for fewer is not shrunk.
+/// A shard is shrunk only if its capacity is greater than this.
 const SMALL: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
@@ -25,12 +27,13 @@ pub(super) struct Index {
     len: usize,
 }
 
-/// The upper half of a hash chooses the shard, the lower half is kept.
+/// Selects a shard from the upper 32 bits of a hash. The lower 32 bits are stored as the tag.
 fn shard(hash: u64) -> usize {
     (hash >> 32) as usize & (SHARDS - 1)
 }
 
-/// A table takes bits from both ends of its hash: both ends are the tag.
+/// Expands a tag to the 64-bit hash that `HashTable` expects. The table uses both the lowest and the highest
+/// bits of a hash, so the tag is repeated in both halves.
 fn spread(tag: u32) -> u64 {
     u64::from(tag) << 32 | u64::from(tag)
 }
@@ -44,7 +47,8 @@ impl Index {
         self.len
     }
 
-    /// The number among those of this hash for which `is` holds.
+    /// Looks up a key by its hash. `is` is called for each candidate record number and must return whether
+    /// that record has the key.
     #[inline]
     pub(super) fn find(&self, hash: u64, is: impl Fn(u32) -> bool) -> Option<u32> {
         let tag = hash as u32;
@@ -52,14 +56,14 @@ impl Index {
         found.map(|e| e.number)
     }
 
-    /// Adds a number that is not there.
+    /// Inserts a record number. The caller must ensure that its key is not in the index yet.
     pub(super) fn insert(&mut self, hash: u64, number: u32) {
         let entry = Entry { number, tag: hash as u32 };
         self.shards[shard(hash)].insert_unique(spread(entry.tag), entry, |e| spread(e.tag));
         self.len += 1;
     }
 
-    /// Takes out a number that is there.
+    /// Removes a record number. Panics if it is not in the index.
     pub(super) fn remove(&mut self, hash: u64, number: u32) {
         let shard = &mut self.shards[shard(hash)];
         let Ok(entry) = shard.find_entry(spread(hash as u32), |e| e.number == number) else {
@@ -75,7 +79,7 @@ impl Index {
 
 #[cfg(test)]
 impl Index {
-    /// Entries for which there is memory.
+    /// Returns the total capacity of all shards.
     pub(super) fn capacity(&self) -> usize {
         self.shards.iter().map(HashTable::capacity).sum()
     }

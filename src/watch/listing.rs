@@ -1,50 +1,54 @@
-//! Listings of the data table, by path (`wchp`) and by connection (`wchc`), in portions.
+//! Incremental listings of the data table, grouped by path (`wchp`) or by connection (`wchc`). A listing is
+//! produced in batches, so that the caller can release the lock in between.
 //!
 //! # Invariants
 //!
-//! * A watch that is there from the first portion to the last is listed once, whatever changes between two portions.
+//! * A watch that exists for the whole duration of a listing appears exactly once, regardless of what changes
+//!   between batches.
 //! * Dead connections are not listed.
 
 use super::{DATA, Watches};
 use crate::types::ConnId;
 
-/// What stands in a listing: a head, and behind it what belongs to it.
+/// One entry of a listing. In a listing by path, each path is followed by the connections that watch it. In a
+/// listing by connection, each connection is followed by the paths that it watches.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Listed {
-    /// A path that is watched.
+    /// A watched path.
     Path(Box<str>),
-    /// A connection that watches.
+    /// A watching connection.
     Conn(ConnId),
 }
 
-/// Where a listing goes on.
+/// The position of a listing in progress.
 #[derive(Debug)]
 pub struct Listing {
     by_path: bool,
-    /// The next path or connection by its number.
+    /// The record number of the next path or connection to list.
     next: u32,
-    /// The connection whose paths are being listed.
+    /// The connection whose paths are currently being listed.
     within: Option<ConnId>,
 }
 
 impl Listing {
-    /// Paths, each followed by its connections.
+    /// Starts a listing of paths, each followed by the connections that watch it.
     pub fn by_path() -> Listing {
         Listing { by_path: true, next: 0, within: None }
     }
 
-    /// Connections, each followed by its paths. One such listing may be under way at a time.
+    /// Starts a listing of connections, each followed by the paths that it watches. Only one such listing may
+    /// be in progress at a time, because the table has a single cursor.
     pub fn by_connection() -> Listing {
         Listing { by_path: false, next: 0, within: None }
     }
 }
 
 impl Watches {
-    /// Adds the next portion of a listing to `out`, about `limit` entries; is there more?
+    /// Appends the next batch of about `limit` entries to `out`. Returns whether there are more.
     pub fn list(&mut self, listing: &mut Listing, limit: usize, out: &mut Vec<Listed>) -> bool {
         let enough = out.len() + limit;
         let end = if listing.by_path { self.data.paths_end() } else { self.conns.end() };
-        // Numbers without anything behind them cost time, too.
+        // Bound the iterations as well as the output, because skipping unused record numbers also takes time.
         for _ in 0..limit {
             if listing.next >= end || out.len() >= enough {
                 break;
@@ -66,7 +70,8 @@ impl Watches {
         }
     }
 
-    /// Lists the next connection, or more of the one whose turn it was; has it more?
+    /// Starts or continues listing the paths of the connection at `listing.next`. Returns whether it may have
+    /// more paths.
     fn list_connection(&mut self, listing: &mut Listing, enough: usize, out: &mut Vec<Listed>) -> bool {
         let conn = self.conns.get(listing.next).filter(|conn| conn.alive && conn.held[DATA].listed);
         match (conn, listing.within) {
@@ -76,7 +81,9 @@ impl Watches {
                 listing.within = Some(conn.id);
                 out.push(Listed::Conn(conn.id));
             }
-            // It is gone, and perhaps another one has its number: that one came after the listing had begun.
+            // There is nothing to list here: the record is unused, or its connection has closed. If a
+            // different connection has taken over the record, it arrived after the listing began and may be
+            // skipped.
             _ => {
                 listing.within = None;
                 return false;

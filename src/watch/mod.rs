@@ -1,15 +1,17 @@
-//! One-shot, persistent and recursive watches.
+//! The registry of one-shot, persistent and recursive watches.
 //!
-//! Two tables, as in ZooKeeper: one for data and existence, one for children. A watch
-//! belongs to a connection and dies with it.
+//! As in ZooKeeper there are two tables: the data table for data and existence watches, and the child table
+//! for child watches. A watch belongs to a connection and ends when that connection closes.
+//!
+//! Closing a connection takes constant time, however many watches it has. The connection is only marked as
+//! dead, which makes its watches inactive. They are then *swept* out of the tables a few at a time, and the
+//! connection's record is freed after the last one.
 //!
 //! # Invariants
 //!
-//! * A change tells a connection once, whatever it has registered for it.
-//! * A one-shot watch is gone when it was told.
-//! * Recursive watches stand in the data table only and never hear of children.
-//! * No call takes longer because a connection had many watches: those of a dead one are skipped, and leave a few at
-//!   a time. The number of its record is used again when the last of them has left.
+//! * A change notifies a connection at most once, even if several of its watches match.
+//! * A one-shot watch is removed when it fires.
+//! * Recursive watches are stored only in the data table, so they never fire for `ChildrenChanged` events.
 
 mod index;
 mod listing;
@@ -30,20 +32,22 @@ use std::hash::BuildHasher;
 use std::num::NonZeroU8;
 use table::{Held, Table, Watcher};
 
-/// What is registered.
+/// The kind of watch to register.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WatchKind {
-    /// One-shot, of getData and exists.
+    /// A one-shot watch set by `getData` or `exists`.
     Data,
-    /// One-shot, of getChildren.
+    /// A one-shot watch set by `getChildren`.
     Child,
-    /// Stays: data and children of one node (addWatch mode 0).
+    /// A persistent watch on the data and the children of one node (`addWatch` mode 0).
     Persistent,
-    /// Stays: data, creation and deletion of a node and all below (addWatch mode 1).
+    /// A persistent watch on the creation, deletion and data of a node and all its descendants (`addWatch`
+    /// mode 1).
     Recursive,
 }
 
-/// Modes of one connection's watch on one path in one table.
+/// Bit flags for the modes of a watch. A table has one watch per connection and path, which can have several
+/// modes at once.
 mod mode {
     pub(super) const STANDARD: u8 = 1;
     pub(super) const PERSISTENT: u8 = 2;
@@ -51,36 +55,38 @@ mod mode {
     pub(super) const ANY: u8 = 7;
 }
 
-/// Sizes of the data table, as `wchs` prints them.
+/// Statistics of the data table, as the `wchs` command prints them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct WatchSummary {
-    /// Connections that are listed. As in ZooKeeper, one whose last one-shot watch fired
-    /// stays listed until it removes a watch or closes.
+    /// Number of connections listed in the table. As in ZooKeeper, a connection whose last one-shot watch has
+    /// fired is still counted, until it explicitly removes its last watch or closes.
     pub connections: usize,
-    /// Paths that are watched.
+    /// Number of watched paths.
     pub paths: usize,
-    /// Pairs of connection and path.
+    /// Number of watches, that is, of (connection, path) pairs.
     pub total: usize,
 }
 
-/// The tables' places in [`Watcher::held`].
+/// Indexes of the data table and the child table in [`Watcher::held`].
 const DATA: usize = 0;
 const CHILD: usize = 1;
 
-/// All watches of a server.
+/// All watches registered on this server.
 #[derive(Debug)]
 pub struct Watches {
     data: Table,
     child: Table,
     conns: Slab<Watcher>,
-    /// Living connections.
+    /// Finds the record of a live connection in `conns` by its `ConnId`.
     by_id: Index,
-    /// Connections that are gone and still have watches in the tables. The youngest go first: a crowd with few
-    /// watches each leaves nothing behind while an old one with millions is taken apart.
+    /// Closed connections whose watches have not all been swept yet. The most recently closed one is swept
+    /// first, so that connections with few watches are freed promptly even while an earlier one with millions
+    /// is still being swept.
     dead: Vec<u32>,
     state: FixedState,
+    /// Incremented for each triggered event. See [`Watcher::notified_round`].
     round: u64,
-    /// Watches of dead connections that every removal takes out.
+    /// Number of dead connections' watches to sweep each time a watch or a connection is removed.
     pace: usize,
     /// See [`Watches::take_swept`].
     swept: u64,
@@ -93,12 +99,13 @@ impl Default for Watches {
 }
 
 impl Watches {
-    /// No watches; tables hashed with a constant seed.
+    /// Creates an empty registry with a fixed hash seed.
     pub fn new() -> Watches {
         Watches::with_seed(0)
     }
 
-    /// No watches; `seed` is entropy from the I/O layer, so that nobody can prepare paths that collide.
+    /// Creates an empty registry. `seed` should be random, so that clients cannot predict which paths collide
+    /// in the hash tables.
     pub fn with_seed(seed: u64) -> Watches {
         Watches {
             data: Table::new(DATA, seed),
@@ -113,7 +120,7 @@ impl Watches {
         }
     }
 
-    /// Registers a watch; the same one twice is one.
+    /// Registers a watch. Registering the same watch again has no effect.
     pub fn add(&mut self, conn: ConnId, path: &str, kind: WatchKind) {
         self.sweep(self.pace.min(WATCHES_SWEPT_PER_ADD));
         let watcher = self.watcher(conn);
@@ -131,14 +138,15 @@ impl Watches {
         }
     }
 
-    /// Is there a watch of this type (checkWatches)?
+    /// Returns whether the connection has a watch of this type on `path` (`checkWatches`).
     pub fn check(&self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
         let Some(watcher) = self.find(conn) else { return false };
         let (data, child) = modes(kind);
         self.child.has(watcher, path, child) || self.data.has(watcher, path, data)
     }
 
-    /// Removes the watches of this type (removeWatches); was there one?
+    /// Removes the connection's watches of this type on `path` (`removeWatches`). Returns whether there were
+    /// any.
     pub fn remove(&mut self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
         self.sweep(self.pace);
         let Some(watcher) = self.find(conn) else { return false };
@@ -152,7 +160,7 @@ impl Watches {
         from_child || from_data
     }
 
-    /// Removes everything of a connection. Costs the same however much that is: the memory is given back by
+    /// Deactivates all watches of a connection in constant time. Their memory is freed later by
     /// [`Watches::sweep`].
     pub fn remove_connection(&mut self, conn: ConnId) {
         if let Some(watcher) = self.find(conn) {
@@ -166,13 +174,13 @@ impl Watches {
         self.sweep(self.pace);
     }
 
-    /// Are there watches of dead connections, for [`Watches::sweep`]?
+    /// Returns whether dead connections remain for [`Watches::sweep`] to clean up.
     pub fn is_unswept(&self) -> bool {
         !self.dead.is_empty()
     }
 
-    /// Takes up to `limit` watches of dead connections out; are there more? To be called now and then until there
-    /// are none.
+    /// Frees up to `limit` watches of dead connections, and returns whether more remain. The owner should
+    /// call this periodically until it returns `false`.
     pub fn sweep(&mut self, limit: usize) -> bool {
         for _ in 0..limit {
             let Some(&watcher) = self.dead.last() else { return false };
@@ -187,14 +195,16 @@ impl Watches {
         !self.dead.is_empty()
     }
 
-    /// How many were swept since the last call.
+    /// Returns the number of sweep steps performed since the last call, and resets the counter.
     pub fn take_swept(&mut self) -> u64 {
         std::mem::take(&mut self.swept)
     }
 
-    /// Tells every connection that watches for this change, once, in a fixed order, and
-    /// consumes its one-shot watches. A deletion consults both tables. Returns the number of ancestors and
-    /// watches that it went through.
+    /// Fires the watches that match an event, and removes the one-shot watches among them.
+    ///
+    /// `hit` is called once for each connection to notify, in a deterministic order. A deletion fires the
+    /// watches of both tables. Returns the number of ancestor paths and watches examined, as a measure of the
+    /// work done.
     pub fn trigger(&mut self, kind: EventKind, path: &str, hit: &mut dyn FnMut(ConnId)) -> usize {
         if self.is_empty() {
             return 0;
@@ -202,6 +212,8 @@ impl Watches {
         let mut visits = 0;
         self.round += 1;
         let round = self.round;
+        // A connection can match more than once: in both tables, or through recursive watches on several
+        // ancestors. The round number ensures that it is notified only once.
         let mut tell = |watcher: &mut Watcher| {
             if watcher.told != round {
                 watcher.told = round;
@@ -217,23 +229,25 @@ impl Watches {
         visits
     }
 
-    /// Is nothing watched at all?
+    /// Returns whether there are no active watches.
     pub fn is_empty(&self) -> bool {
         self.data.len() == 0 && self.child.len() == 0
     }
 
-    /// Watches in both tables (`watch_count`): pairs of connection and path.
+    /// Returns the number of active watches in both tables (the `watch_count` metric).
     pub fn count(&self) -> usize {
         self.data.len() + self.child.len()
     }
 
-    /// Watches of a connection, in both tables.
+    /// Returns the number of watches that a connection has in both tables.
     pub fn count_of(&self, conn: ConnId) -> usize {
         self.find(conn).map_or(0, |watcher| self.conns[watcher].held.iter().map(Held::count).sum())
     }
 
-    /// Sizes of the data table (`wchs`). Which paths have nobody but dead connections is known when their watches
-    /// are gone: so this sweeps what is left, and is cheap right after [`Watches::sweep`] has said that nothing is.
+    /// Returns the statistics of the data table (`wchs`).
+    ///
+    /// The number of paths is exact only when no dead connection has watches left, so this finishes the sweep
+    /// first. To keep the call short, run [`Watches::sweep`] beforehand until it returns `false`.
     pub fn summary(&mut self) -> WatchSummary {
         self.sweep(usize::MAX);
         WatchSummary { connections: self.data.listed(), paths: self.data.paths(), total: self.data.len() }
@@ -247,7 +261,7 @@ impl Watches {
         self.by_id.find(self.hash(conn), |watcher| self.conns[watcher].id == conn)
     }
 
-    /// The record of a living connection.
+    /// Returns the index of a live connection's record, creating the record if necessary.
     fn watcher(&mut self, conn: ConnId) -> u32 {
         if let Some(watcher) = self.find(conn) {
             return watcher;
@@ -258,14 +272,15 @@ impl Watches {
         watcher
     }
 
-    /// A connection's record is not found any more.
+    /// Removes a connection from the `by_id` index. Its record stays in `conns`.
     fn unlink(&mut self, conn: ConnId) {
         let Some(watcher) = self.find(conn) else { return };
         self.by_id.remove(self.hash(conn), watcher);
     }
 }
 
-/// Modes in (data table, child table) that a type of checkWatches and removeWatches means.
+/// Returns the modes in the data table and in the child table that a watcher type of `checkWatches` or
+/// `removeWatches` refers to.
 fn modes(kind: WatcherType) -> (u8, u8) {
     match kind {
         WatcherType::Children => (0, mode::STANDARD),

@@ -1,27 +1,28 @@
-//! Numbered records in segments: adding one moves no other, and empty segments give their memory back.
+//! A slab of numbered records, stored in segments. Growing the slab copies at most one segment, and empty
+//! segments release their memory.
 //!
 //! # Invariants
 //!
-//! * A record keeps its number until it is removed; then the number may be used again.
-//! * The same calls give the same numbers.
+//! * A record keeps its number until it is removed. After that, the number may be reused.
+//! * Numbering is deterministic: the same sequence of calls gives the same numbers.
 
-/// Records of one segment: the most that growing copies at once.
+/// Number of records per segment, which is also the most that an insertion has to copy.
 const SEGMENT: usize = 4096;
 
-/// "No record."
+/// The record number that means "no record".
 pub(super) const NONE: u32 = u32::MAX;
 
 #[derive(Debug)]
 pub(super) enum Slot<T> {
     Used(T),
-    /// The next free slot of the segment, [`NONE`] behind the last.
+    /// A free slot. It holds the index of the next free slot in the segment, or [`NONE`] if it is the last.
     Free(u32),
 }
 
 #[derive(Debug)]
 struct Segment<T> {
     slots: Vec<Slot<T>>,
-    /// The first free slot.
+    /// Index of the first free slot, or [`NONE`].
     free: u32,
     used: usize,
 }
@@ -33,7 +34,7 @@ impl<T> Segment<T> {
 #[derive(Debug)]
 pub(super) struct Slab<T> {
     segments: Vec<Segment<T>>,
-    /// Segments with room, each once; the next record goes to the last.
+    /// Indexes of the segments that are not full, without duplicates. New records go into the last one.
     open: Vec<u32>,
 }
 
@@ -42,7 +43,7 @@ impl<T> Slab<T> {
         Slab { segments: Vec::new(), open: Vec::new() }
     }
 
-    /// Adds a record; its number.
+    /// Inserts a record and returns its number.
     pub(super) fn insert(&mut self, record: T) -> u32 {
         let number = match self.open.last() {
             Some(&number) => number,
@@ -73,7 +74,8 @@ impl<T> Slab<T> {
         number * SEGMENT as u32 + slot
     }
 
-    /// Takes a record out. A segment without any gives its memory back, but for the one where the next record goes.
+    /// Removes a record and returns it. A segment that becomes empty releases its memory, unless it is the
+    /// one that receives the next record.
     pub(super) fn remove(&mut self, number: u32) -> T {
         let (at, slot) = (number / SEGMENT as u32, number % SEGMENT as u32);
         let segment = &mut self.segments[at as usize];
@@ -84,6 +86,8 @@ impl<T> Slab<T> {
         segment.free = slot;
         segment.used -= 1;
         let (left, next) = (segment.used, self.open.last().copied());
+        // If the segment was full, it now becomes the one that receives new records. The segment that had
+        // this role may be empty, and no longer needs to keep its memory.
         if left == SEGMENT - 1 {
             self.open.push(at);
             next.into_iter().for_each(|next| self.give_back(next));
@@ -93,7 +97,7 @@ impl<T> Slab<T> {
         record
     }
 
-    /// Frees the memory of a segment without records.
+    /// Frees the memory of a segment if it contains no records.
     fn give_back(&mut self, segment: u32) {
         let segment = &mut self.segments[segment as usize];
         if segment.used == 0 {
@@ -101,12 +105,12 @@ impl<T> Slab<T> {
         }
     }
 
-    /// Numbers given so far are below this.
+    /// Returns an exclusive upper bound on all record numbers.
     pub(super) fn end(&self) -> u32 {
         (self.segments.len() * SEGMENT) as u32
     }
 
-    /// The record of a number, if there is one.
+    /// Returns the record with this number, if there is one.
     pub(super) fn get(&self, number: u32) -> Option<&T> {
         let segment = self.segments.get(number as usize / SEGMENT)?;
         match segment.slots.get(number as usize % SEGMENT)? {
@@ -140,7 +144,7 @@ impl<T> std::ops::IndexMut<u32> for Slab<T> {
 
 #[cfg(test)]
 impl<T> Slab<T> {
-    /// Slots for which there is memory.
+    /// Returns the number of slots for which memory is allocated.
     pub(super) fn capacity(&self) -> usize {
         self.segments.iter().map(|segment| segment.slots.capacity()).sum()
     }

@@ -1,11 +1,16 @@
-//! One table of watches: by path to find whom to tell, by connection to forget them.
+//! One table of watches. It is indexed by path, to find the connections to notify, and by connection, to
+//! remove the watches of a closed connection.
+//!
+//! Each path and each connection has an intrusive doubly linked list of its watches. Adding or removing a
+//! watch therefore takes constant time, and nothing is copied as a list grows.
 //!
 //! # Invariants
 //!
-//! * A watch stands in the list of its path, in that of its connection, and in the index by both. The lists run
-//!   through the watches: a change costs the same however long they are, and nothing is copied when they grow.
-//! * A path without watches is not kept.
-//! * Watches of a dead connection are in no count. They stay in the lists until [`Table::drop_first`] takes them.
+//! * Every watch is in the list of its path, in the list of its connection, and in the index by (path,
+//!   connection).
+//! * A path is removed together with its last watch.
+//! * The watches of a dead connection are excluded from the watch counts, but stay in the lists until
+//!   [`WatchTable::drop_first`] removes them.
 
 use super::index::Index;
 use super::mode;
@@ -15,25 +20,26 @@ use foldhash::fast::FixedState;
 use std::hash::{BuildHasher, Hasher};
 use std::num::NonZeroU8;
 
-/// A connection that has watches, or had.
+/// The record of a connection that has, or recently had, watches.
 #[derive(Debug)]
 pub(super) struct Watcher {
     pub(super) id: ConnId,
-    /// The round in which it was told last.
+    /// The last round (one per triggered event) in which this connection was notified. It prevents a second
+    /// notification for the same event.
     pub(super) told: u64,
-    /// It is still there: watches of a dead one are never told.
+    /// Whether the connection is still open. The watches of a dead connection never fire.
     pub(super) alive: bool,
-    /// What it has in the data and in the child table.
+    /// The connection's watches in the data table and in the child table.
     pub(super) held: [Held; 2],
 }
 
-/// What a connection has in one table.
+/// The list head and the counts of one connection's watches in one table.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Held {
     first: u32,
     watches: u32,
     recursive: u32,
-    /// Does the table's summary name it?
+    /// Whether the connection is counted in the table's summary and appears in its listings.
     pub(super) listed: bool,
 }
 
@@ -50,10 +56,10 @@ impl Held {
 struct Watch {
     path: u32,
     conn: u32,
-    /// Neighbours in the list of the path, in the order of registration.
+    /// The previous and next watch in the path's list, which is in order of registration.
     path_before: u32,
     path_after: u32,
-    /// Neighbours in the list of the connection, the youngest first.
+    /// The previous and next watch in the connection's list, which starts with the newest.
     conn_before: u32,
     conn_after: u32,
     modes: NonZeroU8,
@@ -72,18 +78,20 @@ const _: () = assert!(size_of::<Slot<Path>>() <= 24);
 
 #[derive(Debug)]
 pub(super) struct Table {
-    /// Which of [`Watcher::held`] is about this table?
+    /// The index of this table in [`Watcher::held`].
     side: usize,
     state: FixedState,
     watches: Slab<Watch>,
     paths: Slab<Path>,
     by_text: Index,
     by_pair: Index,
+    /// Number of watches that belong to live connections.
     live: usize,
     listed: usize,
-    /// Watches with the recursive mode: without any, ancestors are not looked at.
+    /// Number of watches with the recursive mode. While it is zero, firing an event does not look up the
+    /// ancestors of the path.
     recursive: usize,
-    /// Where a listing of a connection's watches goes on.
+    /// The next watch to return in the listing by connection that is in progress.
     cursor: u32,
 }
 
@@ -103,22 +111,23 @@ impl Table {
         }
     }
 
-    /// Pairs of connection and path.
+    /// Returns the number of watches that belong to live connections.
     pub(super) fn len(&self) -> usize {
         self.live
     }
 
-    /// Paths in the table. Exact when no dead connection has watches in it.
+    /// Returns the number of watched paths. This includes paths watched only by dead connections that have
+    /// not been swept yet.
     pub(super) fn paths(&self) -> usize {
         self.by_text.len()
     }
 
-    /// Connections that are listed.
+    /// Returns the number of connections that are counted in the summary.
     pub(super) fn listed(&self) -> usize {
         self.listed
     }
 
-    /// Adds modes to the watch of a living connection on a path.
+    /// Adds `modes` to a live connection's watch on a path, creating the watch if necessary.
     pub(super) fn add(&mut self, conns: &mut Slab<Watcher>, conn: u32, text: &str, modes: NonZeroU8) {
         let path = self.path_of(text);
         let held = &mut conns[conn].held[self.side];
@@ -143,12 +152,13 @@ impl Table {
         held.listed = true;
     }
 
-    /// Has the connection a watch on the path with one of these modes?
+    /// Returns whether the connection has a watch on the path with any of `modes`.
     pub(super) fn has(&self, conn: u32, text: &str, modes: u8) -> bool {
         modes != 0 && self.lookup(conn, text).is_some_and(|w| self.watches[w].modes.get() & modes != 0)
     }
 
-    /// Takes modes away; was there one? Whoever has no watch any more is not listed any more.
+    /// Removes `modes` from the connection's watch on a path, and returns whether it had any of them. If this
+    /// removes the connection's last watch, the connection is no longer counted in the summary.
     pub(super) fn remove(&mut self, conns: &mut Slab<Watcher>, conn: u32, text: &str, modes: u8) -> bool {
         let Some(watch) = self.lookup(conn, text).filter(|w| self.watches[*w].modes.get() & modes != 0)
         else {
@@ -163,7 +173,8 @@ impl Table {
         true
     }
 
-    /// A connection is dead: its watches count no more. Costs the same however many it has.
+    /// Subtracts the watches of a closed connection from the table's counts, in constant time. The watches
+    /// themselves stay in the lists.
     pub(super) fn forget(&mut self, held: &mut Held) {
         self.live -= held.watches as usize;
         self.recursive -= held.recursive as usize;
@@ -171,7 +182,8 @@ impl Table {
         held.listed = false;
     }
 
-    /// Takes one watch of a dead connection out; false if it has none here.
+    /// Removes one watch of a dead connection. Returns `false` if the connection has no watches left in this
+    /// table.
     pub(super) fn drop_first(&mut self, conns: &mut Slab<Watcher>, conn: u32) -> bool {
         let first = conns[conn].held[self.side].first;
         if first != NONE {
@@ -180,8 +192,8 @@ impl Table {
         first != NONE
     }
 
-    /// Tells the watchers of a path, and recursive watchers of its ancestors. One-shot
-    /// watches are consumed. Returns the number of ancestors and watches that it went through.
+    /// Calls `tell` for each watcher of a path and for each recursive watcher of its ancestors, and removes
+    /// the one-shot watches on the path. Returns the number of ancestors and watches examined.
     pub(super) fn fire(
         &mut self,
         conns: &mut Slab<Watcher>,
@@ -191,6 +203,7 @@ impl Table {
         let mut visits = 0;
         let mut next = self.find_path(text).map_or(NONE, |path| self.paths[path].first);
         while next != NONE {
+            // Copy the watch and advance first, because firing it may remove it from the list.
             let (number, watch) = (next, self.watches[next]);
             next = watch.path_after;
             visits += 1;
@@ -206,6 +219,7 @@ impl Table {
         if self.recursive == 0 {
             return visits;
         }
+        // Hash the blocks of the path once, and reuse them for every ancestor. See `HASH_BLOCK`.
         let blocks: Vec<u64> = chained_blocks(&self.state, text).collect();
         let mut at = text;
         while let Some(parent) = parent(at) {
@@ -227,7 +241,8 @@ impl Table {
         visits
     }
 
-    /// The living watchers of the path with this number, if it has any.
+    /// Returns the path with this record number and the live connections that watch it, or `None` if there
+    /// are none.
     pub(super) fn watchers(&self, conns: &Slab<Watcher>, path: u32) -> Option<(&str, Vec<ConnId>)> {
         let path = self.paths.get(path)?;
         let (mut next, mut living) = (path.first, Vec::new());
@@ -239,17 +254,18 @@ impl Table {
         (!living.is_empty()).then_some((&*path.text, living))
     }
 
-    /// Numbers of paths are below this.
+    /// Returns an exclusive upper bound on the record numbers of paths.
     pub(super) fn paths_end(&self) -> u32 {
         self.paths.end()
     }
 
-    /// The listing of a connection's watches begins.
+    /// Moves the listing cursor to the first of a connection's watches.
     pub(super) fn begin_listing(&mut self, held: &Held) {
         self.cursor = held.first;
     }
 
-    /// The next path of the listing under way. Watches that come and go meanwhile do not disturb it.
+    /// Returns the path at the listing cursor and advances the cursor. Watches may be added and removed
+    /// between calls.
     pub(super) fn next_listed(&mut self) -> Option<&str> {
         let watch = self.watches.get(self.cursor)?;
         self.cursor = watch.conn_after;
@@ -282,6 +298,7 @@ impl Table {
         self.pair(self.find_path(text)?, conn)
     }
 
+    /// Returns the record number of a path, creating the record if necessary.
     fn path_of(&mut self, text: &str) -> u32 {
         if let Some(path) = self.find_path(text) {
             return path;
@@ -316,7 +333,7 @@ impl Table {
         self.by_pair.insert(Self::hash_pair(&self.state, path, conn), number);
     }
 
-    /// Takes modes from a watch of a living connection; without modes it goes.
+    /// Removes `modes` from a watch of a live connection, and removes the watch if it has no modes left.
     fn take_modes(&mut self, conns: &mut Slab<Watcher>, number: u32, modes: u8) {
         let watch = &mut self.watches[number];
         if watch.modes.get() & modes & mode::RECURSIVE != 0 {
@@ -332,11 +349,12 @@ impl Table {
         }
     }
 
-    /// Takes a watch out of its lists and the index.
+    /// Unlinks a watch from both lists and from the index, and frees it.
     fn drop_watch(&mut self, conns: &mut Slab<Watcher>, number: u32) {
         let Watch { path, conn, .. } = self.watches[number];
         self.by_pair.remove(Self::hash_pair(&self.state, path, conn), number);
         let watch = self.watches.remove(number);
+        // Keep the cursor of a listing in progress valid.
         if self.cursor == number {
             self.cursor = watch.conn_after;
         }
@@ -371,17 +389,18 @@ impl Table {
 
 #[cfg(test)]
 impl Table {
-    /// Records for which there is memory.
+    /// Returns the number of watch and path records for which memory is allocated.
     pub(super) fn capacity(&self) -> usize {
         self.watches.capacity() + self.paths.capacity()
     }
 }
 
-/// A path is hashed as a chain of blocks of this size, plus a tail. The ancestors of a path share its blocks, so looking
-/// all of them up takes time in proportion to the path's length, and not to its square.
+/// Block size for hashing paths, in bytes. A path is hashed as a chain of full blocks, followed by the
+/// remaining tail. The ancestors of a path share its leading blocks, so hashing all of them takes linear
+/// instead of quadratic time in the length of the path.
 const HASH_BLOCK: usize = 128;
 
-/// For each complete block of `text`, the hash of everything up to the end of that block.
+/// Returns, for each complete block of `text`, the hash of everything up to the end of that block.
 fn chained_blocks(state: &FixedState, text: &str) -> impl Iterator<Item = u64> {
     text.as_bytes().chunks_exact(HASH_BLOCK).scan(None, move |chain, block| {
         *chain = Some(hash_after(state, *chain, block));
@@ -389,7 +408,7 @@ fn chained_blocks(state: &FixedState, text: &str) -> impl Iterator<Item = u64> {
     })
 }
 
-/// The hash of `text`, given the last of its [`chained_blocks`].
+/// Returns the hash of `text`, given the last of its [`chained_blocks`].
 #[inline]
 fn hash_tail(state: &FixedState, chain: Option<u64>, text: &str) -> u64 {
     hash_after(state, chain, &text.as_bytes()[text.len() - text.len() % HASH_BLOCK..])
@@ -405,7 +424,7 @@ fn hash_after(state: &FixedState, chain: Option<u64>, bytes: &[u8]) -> u64 {
     hasher.finish()
 }
 
-/// The parent of a path; the root has none.
+/// Returns the parent of a path, or `None` for the root.
 fn parent(path: &str) -> Option<&str> {
     if path.len() <= 1 {
         return None;

@@ -1,10 +1,11 @@
-//! Watches against a naive list of registrations that follows the table of events.
+//! Tests of the watch registry, including a property test that compares it with a naive model of ZooKeeper's
+//! rules for firing watches.
 
 use super::*;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The modes of one table by path and connection.
+/// The model of one table: the watch modes by path and connection.
 type Plain = BTreeMap<(String, u64), BTreeSet<Mode>>;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -18,7 +19,7 @@ enum Mode {
 struct Naive {
     data: Plain,
     child: Plain,
-    /// Connections of the data table, those that only had watches included.
+    /// The connections that the summary counts, including those whose data watches have all fired.
     listed: BTreeSet<u64>,
 }
 
@@ -49,7 +50,7 @@ fn take(table: &mut Plain, path: &str, conn: u64, modes: &[Mode]) -> bool {
     removed
 }
 
-/// (modes in the data table, modes in the child table) of a watcher type.
+/// Returns the modes in the data table and in the child table that a watcher type refers to.
 fn meant(kind: WatcherType) -> (&'static [Mode], &'static [Mode]) {
     use Mode::*;
     match kind {
@@ -131,7 +132,8 @@ impl Naive {
         assert_eq!(heads.into_iter().collect::<BTreeSet<_>>(), self.listed);
     }
 
-    /// Sweeps, because the number of paths is told by what is left.
+    /// Compares the summary. This is separate from `compare`, because computing the summary sweeps all dead
+    /// connections.
     fn compare_summary(&self, watches: &mut Watches) {
         let paths: BTreeSet<&String> = self.data.keys().map(|(p, _)| p).collect();
         let summary =
@@ -150,7 +152,7 @@ fn listed(watches: &mut Watches, mut listing: Listing, portion: usize) -> Vec<Li
     all
 }
 
-/// Heads with what stands behind them, each pair once.
+/// Converts a listing to a set of (path, connection) pairs, and asserts that no pair appears twice.
 fn paired(entries: &[Listed], path_first: bool) -> BTreeSet<(String, u64)> {
     let (mut path, mut id, mut pairs) = (String::new(), 0, BTreeSet::new());
     for entry in entries {
@@ -289,7 +291,7 @@ fn a_hundred_thousand_watchers_of_one_path_close_one_by_one() {
     assert_eq!((w.count(), w.summary().connections), (0, 0));
 }
 
-/// A connection with many watches, gone.
+/// Returns a registry in which a connection with many watches has just closed.
 fn after_a_large_connection(watches: u64, pace: usize) -> Watches {
     let mut w = Watches { pace, ..Watches::new() };
     (0..watches).for_each(|i| w.add(ConnId(1), &format!("/n{i}"), WatchKind::Persistent));
@@ -302,7 +304,7 @@ fn after_a_large_connection(watches: u64, pace: usize) -> Watches {
 fn a_large_connection_ends_at_once_and_its_memory_comes_back_in_portions() {
     let mut w = after_a_large_connection(20_000, 8);
     let left = |w: &Watches| w.data.capacity() + w.child.capacity();
-    assert!(w.is_empty() && left(&w) >= 80_000, "ending it takes nothing apart");
+    assert!(w.is_empty() && left(&w) >= 80_000, "closing the connection must not free its watches yet");
     let mut told = 0;
     w.trigger(EventKind::Deleted, "/n7", &mut |_| told += 1);
     assert_eq!(told, 0);
@@ -369,7 +371,7 @@ fn a_listing_goes_on_past_what_ends_between_its_portions() {
 #[test]
 fn a_recursive_watch_is_found_at_every_depth_of_a_long_path() {
     let mut w = Watches::new();
-    // Ancestors of every length modulo the block size of the hash.
+    // This path has ancestors of every length modulo the block size of the path hash.
     let path = "/ab".repeat(400);
     for depth in 1..400 {
         w.add(ConnId(depth as u64), &path[..3 * depth], WatchKind::Recursive);
