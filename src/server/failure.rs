@@ -1,13 +1,13 @@
-//! Why a server did not start, or had to end.
+//! The error type for a server that could not start or had to stop.
 
 use crate::error::ExitCode;
 
-/// Why a server did not start, or had to end.
+/// The reason why a server could not start or had to stop.
 #[derive(Debug, Clone)]
 pub struct Failure {
-    /// The process's exit code, as ZooKeeper's.
+    /// The exit code of the process. The values are the same as ZooKeeper's.
     pub code: ExitCode,
-    /// What happened and what to do about it, in one sentence.
+    /// A one-sentence message that tells the operator what happened and what to do about it.
     pub text: String,
 }
 

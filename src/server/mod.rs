@@ -1,21 +1,22 @@
-//! A running server: threads and queues around the driver, from start to end.
+//! The server process: the threads, queues and ports that run the state machines, from startup to shutdown.
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | [`runtime`] | threads from start to end: core loop, disk, snapshots |
-//! | [`clients`] | client ports, their TLS, and the service behind connections |
-//! | [`auth`] | logins, their refusals, sessions without a login |
-//! | [`ensemble`] | a member of an ensemble: its connections and files |
-//! | [`telemetry`] | metrics, four-letter words, the audit log |
+//! | [`runtime`] | starts and stops the threads: core loop, disk and snapshots |
+//! | [`clients`] | the client ports, their TLS, and the handling of client connections |
+//! | [`auth`] | SASL authentication, and limits on clients that have not authenticated |
+//! | [`ensemble`] | the connections and files of an ensemble member |
+//! | [`telemetry`] | metrics, four-letter words and the audit log |
 //! | [`admin`] | the HTTP admin server, the console and the rescue socket |
-//! | [`lifecycle`] | the check before a start, warnings, reload, the service manager |
+//! | [`lifecycle`] | preflight checks, startup warnings, reload and systemd integration |
 //!
 //! # Invariants
 //!
-//! * A port in use, a refused configuration or a damaged directory ends the start with one
-//!   sentence and its cure, before anything is served.
-//! * Nothing is served before recovery is complete, and nothing after the storage failed.
-//! * A panic of a vital thread ends the process: there is no half-alive server.
+//! * If a port is in use, the configuration is rejected or a data directory is damaged, startup fails before
+//!   any client is served. The error message names the problem and its remedy.
+//! * No client is served before recovery is complete, or after the storage has failed.
+//! * A panic in an essential thread terminates the process, so the server never keeps running in a partly
+//!   broken state.
 
 pub mod admin;
 pub mod auth;
@@ -42,11 +43,11 @@ use lifecycle::reload::Fresh;
 use lifecycle::{reload, systemd, warnings};
 use runtime::{start, stop};
 
-/// Runs a server until it is asked to end. `again` reads the configuration anew, at SIGHUP.
+/// Runs a server until a signal asks it to stop. On SIGHUP, `again` is called to reread the configuration.
 ///
 /// # Errors
 ///
-/// It could not start, or its storage failed.
+/// Returns an error if the server cannot start, or if its storage fails while it is running.
 pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> Fresh) -> Result<(), Failure> {
     ensemble::setup::recall(&mut settings)?;
     start::refuse(&settings)?;
@@ -64,10 +65,13 @@ pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> Fresh) -> Result<(
     let (failed, mut failures) = mpsc::unbounded_channel();
     let mut starting = start::Starting::listen(settings, open_files, failed)?;
     if manager.notify.as_ref().is_some_and(|notify| !starting.front.watchdog.feed(notify)) {
-        warn!("the service manager's watchdog is too hasty for a server at rest: set WatchdogSec=10 or more");
+        warn!("the systemd watchdog interval is too short and may expire while the server is idle: set \
+             WatchdogSec=10 or more");
     }
+    // Prepare the audit record of a failed start now, because `serve` consumes `starting`.
     let failed_start = starting.failed();
     let recovery = starting.recovery();
+    // Recovering a large database takes a while, and a signal must be able to interrupt it.
     let recovered = runtime.block_on(async {
         tokio::select! {
             biased;
@@ -79,7 +83,7 @@ pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> Fresh) -> Result<(
         Ok(Ok(recovered)) => recovered,
         Ok(Err(panicked)) => Err(Failure::new(ExitCode::Unexpected, panicked.to_string())),
         Err(signal) => {
-            info!("{signal} during the start: nothing was served yet, the end");
+            info!("received {signal} during startup; exiting before any client was served");
             runtime.shutdown_background();
             return Ok(());
         }
@@ -96,13 +100,17 @@ pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> Fresh) -> Result<(
     conclude(outcome, running, runtime, manager.notify.as_deref())
 }
 
-/// The service manager, and when it is told that the server is ready.
+/// The connection to the service manager (systemd), if there is one.
 struct Manager {
     notify: Option<Arc<Notify>>,
+    /// Whether readiness is reported only once clients are being served (`systemd.readyWhen=quorum`).
     with_quorum: bool,
 }
 
-/// Serves until a signal or a failure ends it; a SIGHUP does not.
+/// Serves clients until a termination signal arrives or the server fails. SIGHUP triggers a reload, after
+/// which serving continues.
+///
+/// `Err(None)` means that every sender of `failures` was dropped without reporting a failure, which is a bug.
 fn until_the_end(
     runtime: &tokio::runtime::Runtime,
     running: &mut stop::Running,
@@ -129,9 +137,12 @@ fn until_the_end(
     }
 }
 
-/// Takes over what can change, on this thread, which serves nobody.
+/// Reloads keys and the settings that can change at runtime. This blocks on file I/O, so it runs on the main
+/// thread, which serves no clients.
 fn reload(running: &stop::Running, manager: &Manager, again: &mut dyn FnMut() -> Fresh) {
-    info!("SIGHUP: keys, keytab and configuration are read again");
+    info!("received SIGHUP: reloading TLS keys, keytab and configuration");
+    // The notification that ends a reload also declares the service ready. Skip both notifications if
+    // readiness requires a quorum and the server is not serving.
     let was_ready = !manager.with_quorum || running.front.serving().is_some();
     let notify = manager.notify.as_deref().filter(|_| was_ready);
     if let Some(notify) = notify {
@@ -143,7 +154,7 @@ fn reload(running: &stop::Running, manager: &Manager, again: &mut dyn FnMut() ->
     }
 }
 
-/// The end, for whatever reason.
+/// Stops the server and logs the reason, which is either a signal or a failure.
 fn conclude(
     outcome: Result<Ending, Option<Failure>>,
     running: stop::Running,
@@ -152,24 +163,24 @@ fn conclude(
 ) -> Result<(), Failure> {
     let result = match outcome {
         Ok(signal) => {
-            info!("{signal}: ending; requests under way are finished first");
+            info!("received {signal}: shutting down after the requests in flight have finished");
             Ok(())
         }
         Err(failure) => {
-            Err(failure.unwrap_or_else(|| Failure::new(ExitCode::Unexpected, "bug: nobody serves")))
+            Err(failure.unwrap_or_else(|| Failure::new(ExitCode::Unexpected, "bug: all server tasks exited without reporting a failure")))
         }
     };
     if let Some(notify) = notify {
         notify.stopping(match &result {
-            Ok(()) => "ending: leadership, requests under way, connections",
+            Ok(()) => "shutting down: handing over any leadership, finishing requests, closing connections",
             Err(failure) => &failure.text,
         });
     }
     running.stop(if result.is_ok() { stop::StopCause::Signal } else { stop::StopCause::Failure });
     runtime.shutdown_background();
     match &result {
-        Ok(()) => info!("ended"),
-        Err(failure) => error!("ended: {}", failure.text),
+        Ok(()) => info!("server stopped"),
+        Err(failure) => error!("server stopped: {}", failure.text),
     }
     result
 }

@@ -1,8 +1,7 @@
-//! What operators do to a running server, from the console or the rescue socket.
+//! Operator actions on a running server, shared by the console and the rescue socket.
 //!
-//! # Invariants
-//!
-//! * Each call blocks until it is done, for [`ACTION_PATIENCE_MS`] at most. The caller has checked the permission.
+//! Each action blocks until it has completed, for at most [`ACTION_PATIENCE_MS`]. The caller is responsible
+//! for checking that the user is authorized.
 
 use std::time::{Duration, Instant};
 
@@ -17,13 +16,15 @@ const PATIENCE: Duration = Duration::from_millis(ACTION_PATIENCE_MS);
 const POLL: Duration = Duration::from_millis(5);
 const LATE: &str = "it has not finished in time, and may still take effect";
 
-/// A session as `cons` and `dump` print it.
+/// Parses a hexadecimal session id, as printed by `cons` and `dump`. The `0x` prefix is optional, and zero is
+/// rejected.
 pub fn parse_session(text: &str) -> Option<SessionId> {
     let id = u64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16).ok()?;
     (id != 0).then_some(SessionId(id.cast_signed()))
 }
 
-/// Ends a session of the ensemble, wherever its client is connected.
+/// Closes a session, regardless of which member its client is connected to, and waits until the session is
+/// gone.
 pub fn end_session(front: &Front, id: SessionId) -> Result<(), String> {
     let serving = front.serving().ok_or("the server is not serving")?;
     let lives = || serving.shared.store().sessions.contains_key(&id.0);
@@ -34,7 +35,8 @@ pub fn end_session(front: &Front, id: SessionId) -> Result<(), String> {
     wait_for(Instant::now() + PATIENCE, || (!lives()).then_some(()))
 }
 
-/// Hands this member's leadership over to `to`, or to the most advanced voter, and waits until another member leads.
+/// Transfers the leadership from this member to `to`, or to the most up-to-date voter if `to` is `None`.
+/// Waits until another member is the leader.
 pub fn transfer(front: &Front, to: Option<ServerId>) -> Result<(), String> {
     let status = front.ensemble_status().ok_or("this server is no member of an ensemble")?;
     let core = front.core().ok_or("the server does not take part yet")?;
@@ -44,10 +46,12 @@ pub fn transfer(front: &Front, to: Option<ServerId>) -> Result<(), String> {
     core.push(CoreMessage::Member(MemberInput::Transfer { to }));
     outcome.recv_timeout(PATIENCE).unwrap_or_else(|_| Err(LATE.to_owned()))?;
 
-    // The outcome only says that this member is stepping down. An election follows, and the operator who asked may
-    // stop this member as soon as we answer.
+    // The outcome only says that this member is stepping down. Wait for the election that follows, because
+    // the operator may stop this member as soon as the command returns.
     let leader = wait_for(deadline, || {
         let role = status.role();
+        // Until it has stepped down, this member still appears as the leader. It counts as a newly elected
+        // leader only in a later epoch.
         let is_new = |leader: &ServerId| *leader != status.me || role.epoch > epoch;
         role.leader.filter(|leader| is_new(leader) && status.serves())
     })?;

@@ -1,9 +1,10 @@
-//! Reads one znode and a page of its children for the tree browser.
+//! Reads one znode and a page of its children for the console's tree browser.
 //!
 //! # Invariants
 //!
-//! * Nothing is shown that a client with the same identities could not read.
-//! * The tree is locked for [`SEARCH_STEP`] children at a time, and no more than a page of names is held.
+//! * The result contains only data that a client with the same identities could read.
+//! * The tree is locked for at most [`SEARCH_STEP`] children at a time, and at most one page of names is kept
+//!   in memory.
 
 use std::collections::BTreeSet;
 
@@ -15,15 +16,17 @@ use crate::proto::OpCode;
 use crate::replica::Shared;
 use crate::types::Acl;
 
+/// Returns whether `acl` allows `caller` to perform `op`.
 fn may(caller: Caller<'_>, acl: &[Acl], op: OpCode) -> bool {
     matches!(rule(op), Rule::Node(bits) if any_of(acl, bits, caller))
 }
 
-/// The znode, with the children whose names come after `after`.
+/// Reads the znode at `path`, together with one page of the children whose names sort after `after`.
 pub fn znode(shared: &Shared, caller: Caller<'_>, path: &str, after: &str) -> Znode {
     let store = shared.store();
     let Some(node) = store.tree.get(path) else { return Znode::Missing };
     let acl = node.acl();
+    // As with getACL, password hashes are masked unless the caller has the permission to see them.
     let visible_acl = may(caller, acl, OpCode::GetAcl)
         .then(|| if any_of(acl, SEES_HASHES, caller) { acl.to_vec() } else { masked(acl) });
     if !may(caller, acl, OpCode::GetData) || !may(caller, acl, OpCode::GetChildren2) {
@@ -39,7 +42,7 @@ pub fn znode(shared: &Shared, caller: Caller<'_>, path: &str, after: &str) -> Zn
     let mut names = FirstNames::new(after, path.len());
     for at in (0..count).step_by(SEARCH_STEP) {
         let store = shared.store();
-        // It may have been replaced by a znode with another ACL.
+        // While the lock was released, the znode may have been deleted and recreated with a different ACL.
         let Some(node) = store.tree.get(path).filter(|node| node.stat().czxid == stat.czxid) else { break };
         node.children_from(at).take(SEARCH_STEP).for_each(|child| names.offer(child.name()));
     }
@@ -62,11 +65,13 @@ fn child(shared: &Shared, caller: Caller<'_>, parent: &str, name: String) -> Opt
     Some(Child { name, summary })
 }
 
-/// Selects the smallest names after a given one from names that come in any order.
+/// Collects one page of the smallest names that sort after `after`. Names may be offered in any order.
 struct FirstNames<'a> {
     after: &'a str,
-    /// The link of every child repeats the path of the parent.
+    /// Length of the parent's path. It counts toward the page size once per child, because each child's link
+    /// contains it.
     parent_bytes: usize,
+    /// Number of names that belong to earlier pages.
     skipped: u64,
     page: BTreeSet<String>,
     page_bytes: usize,
@@ -88,6 +93,8 @@ impl<'a> FirstNames<'a> {
             return;
         }
         self.page_bytes += self.parent_bytes + name.len();
+        // Evict the largest names until the page fits. One name always stays, however long it is, so that
+        // paging makes progress.
         while self.page.len() > CONSOLE_PAGE_ROWS
             || (self.page.len() > 1 && self.page_bytes > CONSOLE_LIST_BYTES)
         {

@@ -1,6 +1,6 @@
-//! Joins the reports of all members into one view of the ensemble.
+//! Merges the reports of all members into one view of the ensemble.
 //!
-//! The view is a function of the reports alone, and not of the role of the member that collected them. A follower
+//! The view depends only on the reports, not on the role of the member that collected them. A follower
 //! therefore shows the same problems as the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,9 +12,11 @@ use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::{ServerId, Zxid};
 use crate::zab::quorum::{Quorum, server_id};
 
+/// For each member id, the member's report or the reason why it gave none.
 pub type Reports = BTreeMap<u64, Result<MemberReport, NoAnswer>>;
 
-/// The two sites as zoo.cfg names them. Both are empty without `secondSite.servers`.
+/// The ids of the members at each of the two sites, as configured in zoo.cfg. Both sets are empty if
+/// `secondSite.servers` is not set.
 #[derive(Debug, Default)]
 pub struct SiteMap {
     pub first: BTreeSet<u64>,
@@ -41,7 +43,8 @@ impl SiteMap {
     }
 }
 
-/// The report of the leader. A deposed leader may not know it yet, so the one that is furthest ahead counts.
+/// Returns the leader's report. A deposed leader may still believe that it leads, so if several members claim
+/// the role, the one with the highest zxid is chosen.
 fn leader(reports: &Reports) -> Option<&MemberReport> {
     reports
         .values()
@@ -50,6 +53,7 @@ fn leader(reports: &Reports) -> Option<&MemberReport> {
         .max_by_key(|report| report.zxid)
 }
 
+/// Builds one row of the console's member table for each configured member.
 pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &Reports) -> Vec<MemberLine> {
     let leader = leader(reports);
     let lists_learners = leader.is_some_and(|leader| !leader.learners.is_empty());
@@ -61,8 +65,10 @@ pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &Reports) -> 
         let health = match answer {
             Some(Ok(report)) if report.serves => Health::Serving,
             Some(Ok(_)) => Health::NotServing,
+            // The member gave no report, but the leader lists it as a learner.
             _ if acked.is_some() => Health::InSync,
-            // A voter is always a learner of the leader itself. An observer may learn from another member.
+            // Voters always connect directly to the leader, so a voter that the leader does not list is not
+            // serving. An observer may be connected to another member instead, so its state is unknown.
             Some(Err(NoAnswer::Unsupported)) if votes && lists_learners => Health::NotServing,
             Some(Err(NoAnswer::Unsupported)) => Health::Unknown,
             _ => Health::NoAnswer,
@@ -85,20 +91,24 @@ pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &Reports) -> 
     lines.collect()
 }
 
-/// Members answer at different moments, so one may be ahead of what the leader has reported.
+/// Computes how far a member lags behind the leader, given their zxids. Members answer at different times, so
+/// a member may be ahead of the zxid that the leader reported.
 fn lag(leader: i64, member: i64) -> Lag {
-    // Until its first transaction a leader reports the start of its epoch, and the others the end of the one before.
+    // Until the first transaction of an epoch, the leader reports the first zxid of the new epoch while the
+    // other members report the last zxid of the previous one. That difference is not a lag.
     let is_epoch_empty = leader & 0xffff_ffff == 0;
     if member >= leader || is_epoch_empty {
         Lag::Transactions(0)
     } else if member >> 32 == leader >> 32 {
         Lag::Transactions(leader.abs_diff(member))
     } else {
+        // The counter restarts in each epoch, so zxids of different epochs cannot be subtracted.
         Lag::At(Zxid(member))
     }
 }
 
-/// The problems of the ensemble, followed by those that the members report about themselves.
+/// Returns the problems of the ensemble as a whole, followed by those of individual members. A problem that
+/// several members share is listed once.
 pub fn ensemble_problems(ensemble: &Ensemble, members: &[MemberLine]) -> Vec<Problem> {
     let mut all = Vec::from_iter(quorum_problem(ensemble, members));
     let mut shared: Vec<(Problem, Vec<String>)> = Vec::new();
@@ -108,7 +118,7 @@ pub fn ensemble_problems(ensemble: &Ensemble, members: &[MemberLine]) -> Vec<Pro
                 "not running, or not reachable",
                 "start it, or check its log and the network",
             )),
-            Health::NotServing => Some(Problem::new("not serving", "see its log")),
+            Health::NotServing => Some(Problem::new("not serving", "check its log")),
             Health::Serving | Health::InSync | Health::Unknown => None,
         };
         for problem in state.iter().chain(member.report.iter().flat_map(|report| &report.problems)) {
@@ -125,6 +135,8 @@ pub fn ensemble_problems(ensemble: &Ensemble, members: &[MemberLine]) -> Vec<Pro
     all
 }
 
+/// Returns a problem if the quorum is lost, or if a voter is already missing and one more failure could break
+/// the quorum.
 fn quorum_problem(ensemble: &Ensemble, members: &[MemberLine]) -> Option<Problem> {
     let quorum = Quorum::new(ensemble);
     let is_away = |member: &&MemberLine| matches!(member.health, Health::NoAnswer | Health::NotServing);
@@ -132,14 +144,14 @@ fn quorum_problem(ensemble: &Ensemble, members: &[MemberLine]) -> Option<Problem
     let present: BTreeSet<ServerId> =
         voters().filter(|member| !is_away(member)).map(|member| server_id(member.id)).collect();
     if !quorum.holds(&present) {
-        let what = "no quorum of serving members can be reached from here";
+        let what = "this member cannot reach a quorum of serving members";
         return Some(Problem::new(what, "start the missing members, or check the network between them"));
     }
     let is_needed =
         |id: &ServerId| !quorum.holds(&present.iter().copied().filter(|other| other != id).collect());
     (voters().any(|member| is_away(&member)) && present.iter().any(is_needed)).then(|| {
         Problem::new(
-            "one more failure takes the quorum",
+            "the ensemble will lose its quorum if one more voter fails",
             "do not stop another voter until the missing ones are back",
         )
     })

@@ -1,10 +1,11 @@
-//! Who asks the admin server, and what he may do.
+//! Authenticates users of the admin server and determines their roles.
 //!
 //! # Invariants
 //!
-//! * An identity is proven by a ticket, a certificate or a password, never by an address or a header that names one.
-//! * Passwords are taken over TLS and from this machine alone.
-//! * Who is known and has no role may do nothing.
+//! * An identity is established only by a Kerberos ticket, a client certificate or a password. Neither the
+//!   client's address nor a header that merely names a user is enough.
+//! * Passwords are accepted only over TLS or from a loopback address.
+//! * Authentication alone grants no permissions. They come from the user's role.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -21,38 +22,42 @@ use crate::net::http::{HttpRequest, header};
 use crate::replica::Shared;
 use crate::types::{Acl, Id, perms};
 
-/// Somebody whose identity is proven.
+/// A user who has authenticated to the admin server.
 #[derive(Debug, Clone)]
 pub struct Known {
-    /// As logs and pages name him.
+    /// The name that is shown in logs and on console pages.
     pub name: String,
-    /// Everything that he has proven.
+    /// All identities that the user has authenticated as.
     pub ids: Vec<Id>,
-    /// The full Kerberos principal. Roles may name it, although ACLs know only the name that rules make of it.
+    /// The full Kerberos principal. Roles can be assigned to it, whereas ACLs see only the name that the
+    /// mapping rules derive from it.
     pub principal: Option<Id>,
-    /// What he may do; `None` may do nothing.
+    /// The user's role, or `None` if no role is assigned to the user.
     pub role: Option<AdminRole>,
-    /// The token that proves who this server is, for the answer.
+    /// The SPNEGO token to send in the response, which authenticates this server to the client.
     pub token: Option<Vec<u8>>,
 }
 
 /// The challenge that makes a browser ask for a password.
 pub const BASIC_CHALLENGE: &str = "Basic realm=\"Oxkeeper\", charset=\"UTF-8\"";
 
-/// `logged-out:logged-out`, which the console's script gives the browser in place of the user's password.
+/// The Basic credentials `logged-out:logged-out`. On logout, the console's script makes the browser store
+/// these in place of the user's password.
 const LOGGED_OUT: &str = "Basic bG9nZ2VkLW91dDpsb2dnZWQtb3V0";
 
-/// Whether the request has a password in the form that browsers send and remember.
+/// Returns whether the request carries HTTP Basic credentials, which browsers remember and resend. The logout
+/// placeholder does not count.
 pub fn is_basic(request: &HttpRequest) -> bool {
     let scheme = request.header(header::AUTHORIZATION).and_then(|text| text.split_whitespace().next());
     scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("Basic")) && !is_logged_out(request)
 }
 
+/// Returns whether the request carries the placeholder credentials that a browser sends after a logout.
 pub fn is_logged_out(request: &HttpRequest) -> bool {
     request.header(header::AUTHORIZATION) == Some(LOGGED_OUT)
 }
 
-/// Proves identities.
+/// Authenticates HTTP requests and maps identities to admin roles.
 #[derive(Debug)]
 pub struct Authenticator {
     auth: AdminAuth,
@@ -62,7 +67,8 @@ pub struct Authenticator {
 }
 
 impl Authenticator {
-    /// By the keys `admin.auth.*` and the schemes of clients.
+    /// Creates an authenticator from the `admin.auth.*` settings and the authentication providers that are
+    /// also used for ZooKeeper clients.
     pub fn new(
         auth: &AdminAuth,
         providers: &Providers,
@@ -72,7 +78,7 @@ impl Authenticator {
         Authenticator { auth: auth.clone(), providers: providers.clone(), spnego, x509_super_user }
     }
 
-    /// What a client is told that has to show who it is: values of `WWW-Authenticate`.
+    /// Returns the `WWW-Authenticate` values to send to a client that has to authenticate.
     pub fn challenges(&self, asked: &HttpRequest) -> Vec<&'static str> {
         let mut challenges = Vec::new();
         if self.spnego.is_some() {
@@ -89,17 +95,21 @@ impl Authenticator {
         self.auth.digest && self.providers.digest.is_some() && safe
     }
 
-    /// Who asks; `None` shows nothing. Computes: not for threads of the runtime.
+    /// Authenticates a request. Returns `None` if the request carries no credentials.
+    ///
+    /// Verifying credentials is CPU-intensive, so this must not be called on a worker thread of the async
+    /// runtime.
     ///
     /// # Errors
     ///
-    /// What he shows is wrong.
+    /// Returns a refusal if the credentials are invalid or malformed, or if their scheme is not accepted.
     pub fn identify(&self, asked: &HttpRequest) -> Result<Option<Known>, Refusal> {
         if is_logged_out(asked) {
             return Ok(self.by_certificate(asked));
         }
         let has_header = asked.headers.contains_key(header::AUTHORIZATION);
         let Some(text) = asked.header(header::AUTHORIZATION) else {
+            // An unusable header is an error. It must not be treated like a request without credentials.
             if has_header {
                 return Err(Refusal::new(
                     Reason::AuthRefused,
@@ -111,7 +121,7 @@ impl Authenticator {
         let (scheme, data) = text.trim().split_once(' ').unwrap_or((text.trim(), ""));
         let data = data.trim();
         match scheme {
-            // ZooKeeper's own form: the password as it is.
+            // ZooKeeper's own format, in which `user:password` is not Base64-encoded.
             "digest" => self.by_password(asked, Zeroizing::new(data.to_owned())).map(Some),
             "x509" => self
                 .by_certificate(asked)
@@ -140,7 +150,7 @@ impl Authenticator {
         let token = token.map_err(|_| Refusal::new(Reason::KrbBadToken, "a token that is not base64"))?;
         let (login, token) = spnego.accept(&token)?;
         let ids = self.providers.login_identities(&login);
-        // Keys may name the full principal as well as what rules make of it.
+        // The `admin.auth.*` keys may name either the full principal or the name that it is mapped to.
         let principal = Id::new("sasl", login.principal.as_str());
         let role = self.role(ids.iter().chain([&principal]));
         Ok(Known { name: login.principal, ids, principal: Some(principal), role, token })
@@ -172,9 +182,10 @@ impl Authenticator {
         }
     }
 
-    /// The highest role that one of these gives.
+    /// Returns the highest role that is assigned to any of `ids`.
     pub fn role<'a>(&self, ids: impl Iterator<Item = &'a Id> + Clone) -> Option<AdminRole> {
-        // A password proves a name that whoever makes it up has made up: everybody has one.
+        // The digest scheme accepts any user name and password and derives an id from them. `digest:*` would
+        // therefore match everyone, so the wildcard is ignored for that scheme.
         let is_meant = |wanted: &ConfiguredId, id: &Id| {
             let is_wildcard = wanted.id().is(b"*") && id.scheme != "digest";
             wanted.scheme() == id.scheme && (is_wildcard || wanted.id().is(id.id.as_bytes()))
@@ -191,10 +202,11 @@ impl Authenticator {
         }
     }
 
-    /// Whether the ACL of `/` lets this user take and restore snapshots, as it does in ZooKeeper.
+    /// Returns whether the ACL of `/` allows this user to take and restore snapshots. ZooKeeper authorizes
+    /// these commands by that ACL.
     ///
-    /// `/` is open on a new server, and the first client that sets its ACL looks just like an operator who does. So the
-    /// ACL only counts while the configuration assigns no roles.
+    /// On a new server the ACL of `/` is open, and the server cannot know whether the first client that
+    /// changes it is an operator. The ACL is therefore consulted only if the configuration assigns no roles.
     pub fn rules_root(&self, known: &Known, shared: &Shared) -> bool {
         if [&self.auth.readers, &self.auth.operators, &self.auth.restorers].iter().any(|ids| !ids.is_empty())
         {
@@ -204,7 +216,8 @@ impl Authenticator {
         acl.is_some_and(|acl| self.is_owner(known, &acl))
     }
 
-    /// Whether `acl` gives the user every permission by name, and only named users can change it.
+    /// Returns whether `acl` grants the user every permission by name, and can be changed only by named
+    /// users.
     fn is_owner(&self, known: &Known, acl: &[Acl]) -> bool {
         let (anonymous, named): (Vec<Acl>, Vec<Acl>) =
             acl.iter().cloned().partition(|entry| self.names_nobody(&entry.id));
@@ -215,7 +228,7 @@ impl Authenticator {
         !anybody_can_change_it && !named.is_empty() && all_of(&named, perms::ALL, caller)
     }
 
-    /// Whether an ACL entry with this id matches clients regardless of who they are.
+    /// Returns whether an ACL entry with this id matches clients regardless of which user they are.
     fn names_nobody(&self, id: &Id) -> bool {
         match id.scheme.as_str() {
             "world" | "ip" => true,
@@ -224,7 +237,7 @@ impl Authenticator {
         }
     }
 
-    /// The schemes, for the tree browser.
+    /// Returns the authentication providers, which the tree browser needs to evaluate ACLs.
     pub fn providers(&self) -> &Providers {
         &self.providers
     }

@@ -1,14 +1,24 @@
-//! Tells requests of scripts and of this server's own pages from those that another site can make a browser send.
+//! Protection against cross-site request forgery. This module distinguishes requests made by scripts or by
+//! this server's own pages from requests that a browser sends on behalf of another site.
 //!
-//! A browser adds Kerberos tickets, client certificates and remembered passwords to any request, and on loopback no
-//! login may be needed at all. So authentication does not show that the user meant a request. Nor does the absence of
-//! `Sec-Fetch-Site`, `Origin` and `Referer`: browsers omit the first on plain HTTP and the second on GET, and a page
-//! can switch the third off. A browser's request is therefore trusted only with evidence that another site cannot
-//! produce. That holds as long as this server never approves a CORS preflight, redirects, or lets its pages be framed.
+//! Authentication does not prove that the user intended a request. A browser attaches Kerberos tickets,
+//! client certificates and remembered passwords to every request, and on loopback no authentication may be
+//! required at all.
+//!
+//! The absence of `Sec-Fetch-Site`, `Origin` and `Referer` proves nothing either. Browsers omit
+//! `Sec-Fetch-Site` over plain HTTP and `Origin` on GET requests, and a page can suppress `Referer`.
+//!
+//! A request from a browser is therefore trusted only if it carries evidence that another site cannot
+//! produce.
+//!
+//! # Invariants
+//!
+//! * This server never approves a CORS preflight, never sends a redirect, and never allows its pages to be
+//!   framed. The checks in this module rely on all three.
 
 use crate::net::http::{HttpRequest, header};
 
-/// What caused a request to be sent.
+/// The source that caused a request to be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Initiator {
     /// A program other than a browser.
@@ -17,11 +27,14 @@ pub enum Initiator {
     OwnPage,
     /// A page of another site.
     OtherSite,
-    /// A browser that does not say. This includes a typed URL, because another site can redirect it here.
+    /// A browser request that does not identify the page it came from. This includes a URL typed by the user,
+    /// because the user may have typed the address of another site that redirected here.
     UnknownPage,
 }
 
 impl Initiator {
+    /// Classifies a request by its headers. A single header that points to another site is enough to classify
+    /// it as `OtherSite`.
     pub fn of(request: &HttpRequest) -> Initiator {
         let mut is_own_page = false;
         for site in request.headers.get_all("sec-fetch-site") {
@@ -49,27 +62,32 @@ impl Initiator {
 
 fn is_own_url(url: &str, request: &HttpRequest) -> bool {
     let Some((scheme, rest)) = url.split_once("://") else { return false };
-    // A plain request may come from an HTTPS page, through a proxy that terminates TLS.
+    // A request over plain HTTP may still come from one of this server's pages loaded over HTTPS, if a proxy
+    // terminates TLS.
     let is_own_scheme = scheme == "https" || (scheme == "http" && !request.secure);
     is_own_scheme && rest.split('/').next() == request.header(header::HOST)
 }
 
-/// Whether the request has a header that a browser neither adds by itself nor lets another site set.
+/// Returns whether the request has a header that browsers never add on their own, and that another site could
+/// set only after a CORS preflight.
 fn needs_preflight(request: &HttpRequest) -> bool {
     let scheme = request.header(header::AUTHORIZATION).and_then(|value| value.split(' ').next());
     request.headers.contains_key("x-requested-with") && !is_web_view(request)
         || matches!(scheme, Some("digest" | "x509"))
 }
 
-/// Browsers embedded in Android apps add `X-Requested-With` by themselves, with the app's dotted package name.
+/// Returns whether the request comes from a browser embedded in an Android app. These add `X-Requested-With`
+/// on their own, with the app's dotted package name as the value.
 fn is_web_view(request: &HttpRequest) -> bool {
     request.headers.get_all("x-requested-with").iter().any(|value| value.as_bytes().contains(&b'.'))
 }
 
-/// Another site cannot change or remove `User-Agent` without a preflight. A user can, so the headers that browsers
-/// send with every request count as well.
+/// Returns whether the request may come from a browser.
+///
+/// Another site cannot change or remove `User-Agent` without a preflight. The user can, however, so the other
+/// headers that browsers send with every request are checked as well.
 fn may_be_browser(request: &HttpRequest) -> bool {
-    // Node.js sends `*`.
+    // Node.js sends `Accept-Language: *`, so that value does not indicate a browser.
     let has_language = request.headers.get_all(header::ACCEPT_LANGUAGE).iter().any(|value| value != "*");
     match request.header(header::USER_AGENT).filter(|agent| !agent.is_empty()) {
         Some(agent) => has_language || agent.contains("Mozilla") || agent.contains("Opera"),

@@ -1,4 +1,5 @@
-//! The value and the current use of every `limit.<name>.*`.
+//! Reports the configured value and the current use of each `limit.<name>.*` setting, for the console's Usage
+//! page.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,7 +13,7 @@ use crate::server::clients::fair_share::meter::{Cost, Rule};
 use crate::server::clients::fair_share::rules::Rules;
 use crate::types::Usage;
 
-/// The highest use among the subjects of one limit.
+/// The highest current use among the subjects (identities or paths) that one limit applies to.
 #[derive(Debug, Clone, Copy, Default)]
 struct Peak {
     rates: Cost,
@@ -20,6 +21,7 @@ struct Peak {
     watches: u64,
 }
 
+/// Builds one table row for each configured limit.
 pub fn limit_lines(rules: &Rules, shared: &Shared, providers: &Providers) -> Vec<LimitLine> {
     let mut peaks = vec![Peak::default(); rules.all.len()];
     let index = |rule: &Arc<Rule>| rules.all.iter().position(|other| Arc::ptr_eq(other, rule));
@@ -32,6 +34,7 @@ pub fn limit_lines(rules: &Rules, shared: &Shared, providers: &Providers) -> Vec
         peak.rates.bytes = peak.rates.bytes.max(rates.bytes);
         peak.connections = peak.connections.max(meter.connections.load(Relaxed));
     }
+    // Counting watches visits every connection, so it is skipped unless some limit restricts watches.
     if rules.all.iter().any(|rule| rule.limit.figures.watches.is_some()) {
         for conn in shared.connections() {
             let watches = shared.with_watches(|watches| watches.count_of(conn.id)) as u64;

@@ -1,10 +1,10 @@
-//! Asks the other members of the ensemble, for the console.
+//! Queries the other members of the ensemble on behalf of the console.
 //!
 //! # Invariants
 //!
-//! * Only members of the configuration in force are asked, and all at once: however many are silent, a page waits only
-//!   for [`INQUIRY_MS`] and [`SRVR_LIMIT`].
-//! * At most [`MEMBERS_ASKED`] threads ask, even while a name server does not answer.
+//! * Only members of the current configuration are queried, and all of them in parallel. A page therefore
+//!   waits at most [`INQUIRY_MS`] plus `SRVR_TIMEOUT`, however many members fail to answer.
+//! * At most [`MEMBERS_ASKED`] query threads exist at a time, even if DNS lookups hang.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -23,27 +23,30 @@ use crate::config::quorum::Member;
 use crate::limits::{INQUIRY_MS, INQUIRY_RETRY_MS, MEMBERS_ASKED};
 use crate::net::election::{Inquiries, InquiryError};
 
-/// How long a member that takes no inquiries has for `srvr`.
+/// Timeout for `srvr`, which is the fallback for members that do not support inquiries.
 const SRVR_LIMIT: Duration = Duration::from_millis(500);
 
+/// Limits the number of query threads across all page requests.
 static ASKING: Semaphore = Semaphore::const_new(MEMBERS_ASKED);
 
-/// Why a member has given no answer.
+/// The reason why a member did not answer an inquiry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoAnswer {
-    #[error("it runs ZooKeeper or an earlier release, or it refuses this member's certificate")]
+    #[error("it runs ZooKeeper or an older Oxkeeper release, or it rejects this member's certificate")]
     Unsupported,
     #[error("{0}")]
     Failed(String),
 }
 
+/// For each member id, the member's answer or the reason why it gave none.
 pub type Answers = BTreeMap<u64, Result<Answer, NoAnswer>>;
 
-/// The way to the other members.
+/// A client that sends inquiries to the other members.
 #[derive(Clone)]
 pub struct Members {
     inquiries: Arc<Inquiries>,
-    /// When members were last found to take no inquiries. They log every attempt, so they get few.
+    /// For each member, the time at which it was last found not to support inquiries. Such a member logs an
+    /// error for every attempt, so it is retried only rarely.
     unsupported: Arc<Mutex<BTreeMap<u64, Instant>>>,
 }
 
@@ -52,19 +55,23 @@ impl Members {
         Members { inquiries, unsupported: Arc::default() }
     }
 
-    /// Asks all others. `client_port` is this server's plain port, and is assumed for members that name none.
+    /// Sends `question` to all other members, and blocks until they have answered or timed out.
+    ///
+    /// `client_port` is this server's plaintext client port. Members whose server line has no client port are
+    /// assumed to use the same one.
     pub fn ask(&self, facts: &MemberFacts, client_port: Option<u16>, question: &Question) -> Answers {
         let encoded: Arc<[u8]> = serde_json::to_vec(question).unwrap_or_default().into();
         let (sender, receiver) = mpsc::channel();
         let mut answers = Answers::new();
         for (&id, member) in facts.ensemble.members.iter().filter(|(id, _)| id.cast_signed() != facts.me.0) {
+            // Record a timeout in advance. It is overwritten if the member's answer arrives in time.
             answers.insert(id, Err(NoAnswer::Failed(InquiryError::Late.to_string())));
             let Ok(permit) = ASKING.try_acquire() else { continue };
             let port = client_port.filter(|_| !shares_host(member, facts.ensemble.members.values()));
             let srvr = clients_of(member, port).filter(|_| matches!(question, Question::Status));
             let (members, member, encoded, sender) =
                 (self.clone(), member.clone(), Arc::clone(&encoded), sender.clone());
-            // Each has a thread of its own, because a name server may take longer than the page waits.
+            // Each query gets its own thread, because a DNS lookup may block for longer than the page waits.
             let _ = thread::Builder::new().name("ask-member".to_owned()).spawn(move || {
                 let _permit = permit;
                 let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else {
@@ -74,11 +81,12 @@ impl Members {
                     (Err(NoAnswer::Unsupported), Some((host, port))) => members.ask_srvr(id, &host, port),
                     (answer, _) => answer,
                 };
-                // Nobody listens any more if it came too late.
+                // Sending fails if the page has already stopped waiting, which is harmless.
                 let _ = sender.send((id, answer));
                 drop(sender);
             });
         }
+        // With this sender dropped, the loop below ends as soon as the last thread has finished.
         drop(sender);
         let deadline = Instant::now() + Duration::from_millis(INQUIRY_MS) + SRVR_LIMIT;
         while let Ok((id, answer)) = receiver.recv_timeout(deadline.saturating_duration_since(Instant::now()))
@@ -103,19 +111,20 @@ impl Members {
         }
     }
 
-    /// Asks by the four-letter word that every server answers.
+    /// Gets a member's status with the four-letter word `srvr`, which every server answers.
     fn ask_srvr(&self, id: u64, host: &str, port: u16) -> Result<Answer, NoAnswer> {
         let text = four_letter_word(host, port, "srvr", SRVR_LIMIT).ok();
         let report = text.and_then(|text| read_srvr(&pairs(&text, ": "))).ok_or(NoAnswer::Unsupported)?;
         if !report.version.contains("oxkeeper") {
-            // As long as it is ZooKeeper, another inquiry would only add an error to its log.
+            // The member runs ZooKeeper. Postpone the next inquiry, which would only add an error to its log.
             self.unsupported.lock().insert(id, Instant::now());
         }
         Ok(Answer::Status(report))
     }
 }
 
-/// `None` if the server does not serve.
+/// Parses the output of `srvr`. Returns `None` if it has no valid zxid, which is the case when the server is
+/// not serving.
 fn read_srvr(answer: &BTreeMap<String, String>) -> Option<MemberReport> {
     let text = |key: &str| answer.get(key).map_or("", String::as_str);
     let mean_latency = text("Latency min/avg/max").split('/').nth(1);
@@ -130,16 +139,19 @@ fn read_srvr(answer: &BTreeMap<String, String>) -> Option<MemberReport> {
     })
 }
 
-/// Members of one host cannot all serve at the same port: who answers there is not known.
+/// Returns whether another member runs on the same host. Such members cannot all use the same client port, so
+/// guessing the port could reach the wrong member.
 fn shares_host<'a>(member: &'a Member, all: impl Iterator<Item = &'a Member>) -> bool {
     let host = |member: &'a Member| member.addresses.first().map(|address| &address.host);
     all.filter(|other| host(other) == host(member)).count() > 1
 }
 
-/// Where a member serves clients without TLS.
+/// Returns the host and port at which a member accepts plaintext client connections. `port` is used if the
+/// member's server line has no client address.
 fn clients_of(member: &Member, port: Option<u16>) -> Option<(String, u16)> {
     let own = &member.addresses.first()?.host;
     match &member.client {
+        // The member listens on all addresses, so use the host of its quorum address.
         Some(client) if client.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) => {
             Some((own.clone(), client.port))
         }

@@ -1,26 +1,27 @@
-//! The HTTP admin server: from settings to an open port.
+//! The HTTP admin server, which provides ZooKeeper's admin commands, health probes and the web console. This
+//! module opens its port according to the settings.
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | `site` | who may ask what, and where it is answered |
-//! | [`identity`] | who asks, and what he may do |
-//! | `initiator` | whether a script, a page of this server or another site caused a request |
-//! | [`source`] | what commands are told |
-//! | [`snapshots`] | snapshot and restore |
-//! | `shed` | shed_connections |
-//! | `probes` | probes of orchestrators and load balancers |
-//! | `pages` | the console |
-//! | `problems`, `search` | what is wrong here; znodes by their names |
-//! | `browse`, `limit_use` | a page of a znode's children; how much of each limit is used |
-//! | `members`, `reports` | asking the other members, and answering them |
-//! | `ensemble_view`, `session_lists` | the answers of all members, joined |
-//! | [`rescue`] | super rights for a time, given by root on this machine |
+//! | `site` | routes and authorizes requests |
+//! | [`identity`] | authenticates users and determines their roles |
+//! | `initiator` | determines whether a request comes from a script, one of this server's pages or another site |
+//! | [`source`] | supplies the data that the admin commands report |
+//! | [`snapshots`] | the `snapshot` and `restore` commands |
+//! | `shed` | the `shed_connections` command |
+//! | `probes` | health probes for orchestrators and load balancers |
+//! | `pages` | the pages of the console |
+//! | `actions` | ends a session or transfers the leadership at an operator's request |
+//! | `problems` | detects problems on this server |
+//! | `browse`, `search` | list the children of a znode, and search for znodes by name |
+//! | `limit_use` | reports how much of each limit is in use |
+//! | `members`, `reports` | query the other members, and answer their queries |
+//! | `ensemble_view`, `session_lists` | merge the answers of all members |
+//! | [`rescue`] | a Unix socket through which the local root user can grant temporary superuser rights |
 //!
-//! # Invariants
-//!
-//! * It is opened behind the client ports, and answers before the server serves.
-//! * A port that was asked for and cannot be had ends the start; the default port that somebody else has
-//!   costs a warning.
+//! The admin port is opened after the client ports, and answers requests even before the server serves
+//! clients. If the port cannot be bound and `admin.serverPort` or `admin.serverAddress` is set explicitly,
+//! startup fails. If neither is set, the server logs a warning and runs without an admin server.
 
 mod actions;
 mod browse;
@@ -69,14 +70,15 @@ use site::AdminSite;
 use snapshots::Snapshots;
 use source::Told;
 
-/// The replay cache of logins over HTTP: a file of this server alone, in its data directory.
+/// Name of the Kerberos replay cache for HTTP authentication. The file is in the data directory, and no other
+/// server uses it.
 const REPLAY_CACHE: &str = "krb5.http.rcache2";
 
-/// Opens the admin server, where there is one; its tasks.
+/// Starts the admin server if it is enabled, and returns its background tasks.
 ///
 /// # Errors
 ///
-/// A port, key store or keytab that was asked for and cannot be used.
+/// Returns an error if an explicitly configured port, key store or keytab cannot be used.
 pub fn open(
     settings: &Settings,
     front: &Arc<Front>,
@@ -84,6 +86,8 @@ pub fn open(
     names: &Arc<NamePolicy>,
 ) -> Result<Vec<JoinHandle<()>>, Failure> {
     let admin = &settings.admin;
+    // The consoles of other members query this one, so it answers their inquiries even if it has no admin
+    // server itself.
     let answer_inquiries = |is_open| reports::answer_inquiries(front, settings, providers, is_open);
     if !admin.enable_server {
         answer_inquiries(false);
@@ -103,14 +107,15 @@ pub fn open(
             if admin.is_written {
                 return Err(failure);
             }
-            warn!("{}; the server goes on without", failure.text);
+            warn!("{}; continuing without the admin server", failure.text);
             answer_inquiries(false);
             return Ok(Vec::new());
         }
     };
-    let failed = |e: std::io::Error| Failure::new(ExitCode::AdminServer, format!("the admin server: {e}"));
+    let failed = |e: std::io::Error| Failure::new(ExitCode::AdminServer, format!("cannot start the admin server: {e}"));
     let local = listener.local_addr().map_err(failed)?;
     let spnego = admin.auth.kerberos.then(|| spnego(settings, names)).transpose()?;
+    // Authentication is optional only if the port is bound to loopback and `admin.auth.*` is not configured.
     let open = !admin.auth.is_written && is_loopback(local.ip());
     answer_inquiries(open);
     let site = AdminSite {
@@ -128,7 +133,7 @@ pub fn open(
         told: Told::of(settings),
         snapshots: Snapshots::new(settings),
     };
-    let whom = if open { "everybody on this machine" } else { "whoever has a role (admin.auth.*)" };
+    let whom = if open { "all users of this machine" } else { "users who have a role in admin.auth.*" };
     info!(address = %local, commands = admin.command_url, "the admin server is open to {whom}");
     let mut tasks = vec![serve(listener, Arc::new(site)).map_err(failed)?];
     tasks.push(tokio::spawn(keep_history(Arc::clone(front))));
@@ -139,7 +144,7 @@ pub fn open(
     Ok(tasks)
 }
 
-/// Notes what the charts of the console are made of.
+/// Periodically samples the metrics that the console's charts display.
 async fn keep_history(front: Arc<Front>) {
     loop {
         front.metrics.history.note(&front.metrics, clock::mono());
@@ -160,7 +165,8 @@ fn cannot_listen(admin: &Admin, e: &std::io::Error) -> Failure {
     Failure::new(ExitCode::AdminServer, text)
 }
 
-/// The port, if it was asked for and cannot be bound now.
+/// Checks, without starting the admin server, whether its explicitly configured port can be bound. If not,
+/// returns the configuration key and the error.
 pub fn unavailable(settings: &Settings) -> Option<(&'static str, Failure)> {
     let admin = Some(&settings.admin).filter(|admin| admin.enable_server && admin.is_written)?;
     let why = net::unavailable(&address(settings))?;
@@ -171,7 +177,8 @@ fn is_loopback(ip: IpAddr) -> bool {
     ip.to_canonical().is_loopback()
 }
 
-/// TLS by the keys of the connections between servers (`ssl.quorum.*`), as in ZooKeeper.
+/// Loads the TLS configuration of the admin port, or returns `None` if the port uses plain HTTP only. As in
+/// ZooKeeper, the admin server uses the quorum keys (`ssl.quorum.*`).
 fn wire(settings: &Settings) -> Result<Option<Arc<ServerTls>>, Failure> {
     let admin = &settings.admin;
     if !admin.port_unification && !admin.force_https {
@@ -185,16 +192,16 @@ fn wire(settings: &Settings) -> Result<Option<Arc<ServerTls>>, Failure> {
     };
     let tls = ServerTls::new(&side, Role::Http { prefix: "ssl.quorum." });
     let (tls, notices) =
-        tls.map_err(|e| Failure::new(ExitCode::AdminServer, format!("the admin server: {e}")))?;
+        tls.map_err(|e| Failure::new(ExitCode::AdminServer, format!("cannot set up TLS for the admin server: {e}")))?;
     notices.iter().for_each(|notice| warn!("admin server: tls: {notice}"));
     Ok(Some(Arc::new(tls)))
 }
 
-/// Reads the keys and the keytab that [`open`] would read.
+/// Loads the TLS keys and the keytab that [`open`] would load, as a check before startup.
 ///
 /// # Errors
 ///
-/// One of them cannot be used.
+/// Returns an error if the keys or the keytab cannot be used.
 pub fn rehearse(settings: &Settings, names: &Arc<NamePolicy>) -> Result<(), Failure> {
     if settings.admin.enable_server {
         wire(settings)?;
@@ -203,7 +210,7 @@ pub fn rehearse(settings: &Settings, names: &Arc<NamePolicy>) -> Result<(), Fail
     Ok(())
 }
 
-/// Logins by Kerberos over HTTP.
+/// Sets up Kerberos authentication over HTTP (SPNEGO).
 fn spnego(settings: &Settings, names: &Arc<NamePolicy>) -> Result<Spnego, Failure> {
     let auth: &AdminAuth = &settings.admin.auth;
     let refused = |text: String| Failure::new(ExitCode::AdminServer, text);
@@ -212,6 +219,7 @@ fn spnego(settings: &Settings, names: &Arc<NamePolicy>) -> Result<Spnego, Failur
     let meters = Arc::new(NoMeters);
     let own = match &auth.kerberos_keytab {
         Some(keytab) => Some(keytab.clone()),
+        // Fall back to the keytab that is used to authenticate ZooKeeper clients.
         None => {
             let clients = kerberos::config::of(settings, Arc::clone(&map), Arc::clone(&meters) as _);
             clients.map_err(|e| refused(e.to_string()))?.gssapi.map(|gssapi| gssapi.keytab)
@@ -219,10 +227,10 @@ fn spnego(settings: &Settings, names: &Arc<NamePolicy>) -> Result<Spnego, Failur
     };
     let keytab = own.ok_or_else(|| {
         refused(
-            "config: admin.auth.kerberos needs a keytab: name it by admin.auth.kerberos.keytab".to_owned(),
+            "config: admin.auth.kerberos requires a keytab: set admin.auth.kerberos.keytab".to_owned(),
         )
     })?;
     let replay_cache = Some(settings.storage.data_dir.join(REPLAY_CACHE));
     let config = GssapiConfig { keytab, principal: auth.kerberos_principal.clone(), replay_cache };
-    Spnego::open(&config, map, meters).map_err(|e| refused(format!("the admin server: {e}")))
+    Spnego::open(&config, map, meters).map_err(|e| refused(format!("cannot set up Kerberos for the admin server: {e}")))
 }

@@ -1,9 +1,10 @@
-//! The console: collects what each page shows, as far as the user may see it.
+//! Collects the data for each page of the console, restricted to what the user is allowed to see.
 //!
 //! # Invariants
 //!
-//! * The user's address is no identity here. ACLs see only what the user has proven.
-//! * Every list is bounded, and the state is locked for one znode or one bounded step at a time.
+//! * ACLs are evaluated only against identities that the user has authenticated as. The user's IP address
+//!   does not count as an identity.
+//! * Every list is bounded, and the shared state is locked only for one znode or one bounded step at a time.
 
 use std::ops::ControlFlow;
 
@@ -41,11 +42,12 @@ use crate::server::clients::front::Front;
 use crate::types::decision::RecordsOfZnode;
 use crate::types::{ServerRole, SessionId};
 
-/// Seconds between two refreshes of a page that is cheap, and of one that may examine a million znodes.
+/// Refresh interval, in seconds, for pages that are cheap to build.
 const REFRESH_OFTEN: u32 = 5;
+/// Refresh interval, in seconds, for pages that may have to examine a million znodes.
 const REFRESH_SELDOM: u32 = 30;
 
-/// The pages, by their paths.
+/// A page or static asset of the console.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Page {
     /// `/`.
@@ -65,7 +67,7 @@ pub enum Page {
 }
 
 impl Page {
-    /// The page at this path.
+    /// Returns the page with this URL path, if there is one.
     pub fn of(path: &str) -> Option<Page> {
         Some(match path {
             "/" | "/console" | "/console/" => Page::Overview,
@@ -80,11 +82,12 @@ impl Page {
     }
 }
 
-/// What the console keeps between requests.
+/// The console state that is kept between requests.
 pub struct Console {
     members: Members,
     sites: SiteMap,
-    /// Whether inquiries are encrypted for a verified host, so that they may carry the hash of a password.
+    /// Whether inquiries are encrypted and the other member's host name is verified. Only then may an inquiry
+    /// contain a password hash.
     has_confidential_links: bool,
 }
 
@@ -98,24 +101,25 @@ impl Console {
     }
 }
 
-/// One request to the console.
+/// The context for handling one request to the console.
 pub struct Visit<'a> {
     pub console: &'a Console,
     pub front: &'a Front,
     pub source: &'a LiveSource<'a>,
     pub request: &'a HttpRequest,
-    /// The user, after a login.
+    /// The user, if the request is authenticated.
     pub user: Option<&'a Known>,
-    /// The schemes of ACLs.
+    /// The authentication providers, for evaluating ACLs.
     pub providers: &'a Providers,
-    /// The path of the admin commands.
+    /// The URL path of the admin commands.
     pub commands: &'a str,
 }
 
 impl Visit<'_> {
+    /// Renders a page, or returns a static asset.
     pub fn page(&self, page: Page) -> Reply {
         if self.request.method == Method::POST {
-            return Reply::text(StatusCode::METHOD_NOT_ALLOWED, "pages only look\n")
+            return Reply::text(StatusCode::METHOD_NOT_ALLOWED, "console pages accept only GET and HEAD requests\n")
                 .with(header::ALLOW, "GET, HEAD");
         }
         let asset = |content_type, text: &'static str| {
@@ -139,7 +143,8 @@ impl Visit<'_> {
         guarded(Reply::html(StatusCode::OK, Frame { refresh, ..self.frame(title, at) }.page(&content)))
     }
 
-    /// Asks for confirmation, or carries the action out on a POST. Returns the page, and the outcome if it was tried.
+    /// Performs the action if the request is a POST, and otherwise renders a page that asks for confirmation.
+    /// Returns the page, together with the outcome if the action was attempted.
     pub fn action(&self, action: Action) -> (Reply, Option<Result<(), String>>) {
         let outcome = (self.request.method == Method::POST).then(|| match action {
             Action::EndSession(id) => actions::end_session(self.front, id),
@@ -201,13 +206,16 @@ impl Visit<'_> {
         }
     }
 
+    /// Queries all members, and returns the view of the ensemble together with its problems.
     fn ensemble(&self, facts: &MemberFacts) -> (EnsembleView, Vec<Problem>) {
         let me = facts.me.0.cast_unsigned();
-        // Taken first, because a silent member delays the page and would make this one seem to be ahead of the others.
+        // Take this member's report first. An unresponsive member delays the queries, and a report taken
+        // afterwards would make this member appear to be ahead of the others.
         let own = reports::status(self.front);
         let votes = |id: &u64| {
             facts.ensemble.members.get(id).is_some_and(|member| member.role == MemberKind::Participant)
         };
+        // Operators are offered a leadership transfer to each voter that is a learner of this member.
         let successors =
             own.learners.iter().map(|(id, _)| *id).filter(|id| self.operates() && votes(id)).collect();
         let mut reports = Reports::from([(me, Ok(own))]);
@@ -233,7 +241,7 @@ impl Visit<'_> {
         if let SessionsStatus::Tracker { global, .. } = self.source.sessions()
             && let Some((at, _)) = global.buckets.first()
         {
-            let what = format!("The next of {} sessions, unless its client is heard", global.len());
+            let what = format!("Next of {} sessions to expire, unless its client sends something", global.len());
             expiries.push(Expiry { what, left_ms: at - now });
         }
         expiries
@@ -260,7 +268,9 @@ impl Visit<'_> {
         if query.list == SessionList::Live {
             (page.live, page.next) = session_lists::live(shared, &query, reports);
         } else {
-            // Only the member that knew the client finds a session by its name, and the cause is known elsewhere.
+            // Only the member that the client was connected to can match a session by its client's address or
+            // identity, but another member may know why the session ended. Query all members again, by
+            // session id, to complete the rows.
             let ids = session_lists::ended_ids(&reports);
             if !query.find.is_empty() && !ids.is_empty() {
                 reports.extend(self.session_reports(&SessionQuery { ids, ..query.clone() }).0);
@@ -270,7 +280,8 @@ impl Visit<'_> {
         SessionsPage { query, ..page }
     }
 
-    /// The reports of all members, and the reasons of those that gave none.
+    /// Returns the session reports of all members that sent one, and for each other member the reason why it
+    /// did not.
     fn session_reports(&self, query: &SessionQuery) -> (session_lists::Reports, Vec<(u64, String)>) {
         let facts = self.source.member();
         let me = facts.as_ref().map(|facts| facts.me.0.cast_unsigned());
@@ -288,8 +299,11 @@ impl Visit<'_> {
         (reports, missing)
     }
 
+    /// Describes the user to the other members, which decide for themselves whether this user may see their
+    /// clients.
     fn viewer(&self) -> Viewer {
         let ids = self.user.iter().flat_map(|user| user.ids.iter().chain(&user.principal));
+        // A digest id contains a password hash, so it is sent only over confidential links.
         let ids = ids.filter(|id| id.scheme != "digest" || self.console.has_confidential_links);
         Viewer {
             ids: ids.map(|id| (id.scheme.clone(), id.id.clone())).collect(),
@@ -312,7 +326,7 @@ impl Visit<'_> {
         usage(&self.source.usage("/", 2, CONSOLE_USAGE).unwrap_or_default(), &demand)
     }
 
-    /// One znode, and what was searched for below it.
+    /// Renders one znode and, if the user searched for a name, the matches below that znode.
     fn tree(&self, path: &str) -> Markup {
         let identities: Identities = self.user.map_or(&[][..], |user| &user.ids).into();
         let caller = Caller { providers: self.providers, identities: &identities };
@@ -329,29 +343,32 @@ impl Visit<'_> {
         }
     }
 
-    /// Audit records name users whatever the ACL says, so only operators see them.
+    /// Returns the audit records of a znode. They name users regardless of the znode's ACL, so only operators
+    /// may see them.
     fn audit_records(&self, path: &str) -> Option<RecordsOfZnode> {
         let file = self.front.audit().filter(|_| self.operates())?.trail().file()?;
         of_znode(file, path, CONSOLE_USAGE).ok()
     }
 }
 
-/// The page after a logout. It tells nothing about the server.
+/// Renders the page that is shown after a logout. It reveals nothing about the server.
 pub fn logged_out(status: StatusCode) -> Reply {
     let content = html! { p { "The browser has forgotten your password. " a href="/" { "Log in again" } } };
     let frame = Frame { title: "Logged out", now_ms: clock::wall_ms(), ..Frame::default() };
     guarded(Reply::html(status, frame.page(&content)))
 }
 
-/// What browsers are told about every page.
+/// Adds the security headers that every console response carries.
 pub fn guarded(reply: Reply) -> Reply {
     reply
         .with(header::CONTENT_SECURITY_POLICY, console::POLICY)
         .with(header::X_FRAME_OPTIONS, "DENY")
-        // With `no-referrer` a browser would name no origin for the console's own forms.
+        // With `no-referrer`, browsers would hide the origin of the console's own forms, and the check
+        // against request forgery would reject them.
         .with(header::REFERRER_POLICY, "same-origin")
 }
 
+/// Renders the Watches page: the watched paths, each with the number of sessions that watch it.
 fn of_watches(source: &LiveSource<'_>) -> Markup {
     let mut lines: Vec<WatchLine> = Vec::new();
     let mut bytes = 0;

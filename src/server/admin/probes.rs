@@ -1,20 +1,21 @@
-//! Probes of orchestrators and load balancers: is the process well, does it serve?
+//! Liveness and readiness probes for orchestrators and load balancers.
 //!
-//! | path | 200 | 503 |
+//! | path | status 200 | status 503 |
 //! |---|---|---|
-//! | `/livez` | the process runs | it has stopped serving for good |
-//! | `/readyz` | clients are served, reads and writes | not yet, about to stop, not any more, or read-only |
-//! | `/leaderz` | as `/readyz`, and this server leads or is alone | it does not lead |
+//! | `/livez` | the process is running | the server has stopped serving permanently |
+//! | `/readyz` | the server accepts reads and writes | the server is not serving, is about to stop, or is read-only |
+//! | `/leaderz` | the server is ready, and is the leader or standalone | the server is not ready or not the leader |
 //!
 //! # Invariants
 //!
-//! * A probe waits for nothing, not even for a turn, and needs no identity: it tells a word.
+//! * A probe never blocks, and is not queued behind other HTTP requests.
+//! * A probe needs no authentication, so its response contains nothing but a short status text.
 
 use crate::net::http::{Reply, StatusCode};
 use crate::server::clients::front::Front;
 use crate::types::ServerRole;
 
-/// The answer, if `path` is a probe's.
+/// Answers a probe. Returns `None` if `path` is not the path of a probe.
 pub fn probe(path: &str, front: &Front) -> Option<Reply> {
     let mode = front.serving().filter(|_| !front.is_draining()).map(|_| {
         front.ensemble_status().map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())

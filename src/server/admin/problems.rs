@@ -1,8 +1,7 @@
-//! What is wrong at this server, for the top of every member's console.
+//! Detects problems on this server. The console of every member lists them at the top of its overview page.
 //!
-//! # Invariants
-//!
-//! * Each problem comes with what to do about it. The same figures are in the metrics, with alerts of the same bounds.
+//! Each problem comes with a remedy. The underlying values are also exported as metrics, and the thresholds
+//! here should match those of the alerts on these metrics.
 
 use crate::admin::console::report::Problem;
 use crate::admin::console::units;
@@ -11,31 +10,31 @@ use crate::os::disk::RealDisk;
 use crate::server::clients::front::Front;
 use crate::types::usage::is_near;
 
-/// Time before a certificate's end from which on it is a problem, s.
+/// A certificate is reported if it expires within this many seconds.
 const CERTIFICATE_ENDS: i64 = 30 * 86_400;
-/// Least part of a disk that should be free, percent.
+/// A disk is reported if less than this percentage of it is free.
 const DISK_FREE: u64 = 10;
-/// Requests under way from which on the server cannot keep up.
+/// With more outstanding requests than this, the server is reported as unable to keep up.
 const UNDER_WAY: usize = 1000;
-/// Lag of the standby site from which on it is a problem, s.
+/// The standby site is reported if it lags by at least this many seconds.
 const SITE_LAG: u64 = 10;
 
-/// Everything that is known to be wrong; `now` is Unix time in seconds.
+/// Returns all known problems of this server. `now` is the Unix time in seconds.
 pub fn problems(front: &Front, now: i64) -> Vec<Problem> {
     let mut all = Vec::new();
     let mut add = |what: String, remedy: &str| all.push(Problem::new(what, remedy));
     for (port, end) in front.certificates() {
         if end - now < CERTIFICATE_ENDS {
             let days = (end - now).max(0) / 86_400;
-            let what = format!("the certificate of the {port} port ends in {days} days");
-            add(what, "write the new one into its file: it is taken over without a restart");
+            let what = format!("the certificate of the {port} port expires in {days} days");
+            add(what, "replace the certificate in its file; the server loads it without a restart");
         }
     }
     for (dir, path) in [("dataDir", &front.facts.snapshots), ("dataLogDir", &front.facts.logs)] {
         let Ok(Some(space)) = RealDisk::new().space(path) else { continue };
         if space.free < space.total / 100 * DISK_FREE {
-            let what = format!("the disk of {dir} has {} left", units::bytes(space.free));
-            add(what, "make room: without it nothing can be written any more");
+            let what = format!("the disk that holds {dir} has only {} free", units::bytes(space.free));
+            add(what, "free up space; writes fail once the disk is full");
         }
     }
     switches(front).for_each(|(what, cure)| add(what.to_owned(), cure));
@@ -43,41 +42,43 @@ pub fn problems(front: &Front, now: i64) -> Vec<Problem> {
     if large.data.iter().chain(&large.lists).any(|znode| is_near(znode.bytes, front.facts.max_buffer)) {
         add(
             "a znode or a list of children has reached 80 % of jute.maxbuffer".to_owned(),
-            "see the page Usage",
+            "the Usage page lists the largest znodes",
         );
     }
     if let lag @ SITE_LAG.. = front.metrics.own.site_lag_seconds.get() {
         add(
-            format!("this copy is {lag} s behind the active site"),
-            "see the network between the sites, and secondSite.bandwidth",
+            format!("this member is {lag} s behind the active site"),
+            "check the network between the sites and the secondSite.bandwidth setting",
         );
     }
     let under_way = front.shared().map_or(0, |shared| shared.outstanding());
     if under_way > UNDER_WAY {
-        add(format!("{under_way} requests wait"), "see who asks most on the page Usage, and limit it");
+        add(format!("{under_way} requests are waiting to be processed"), "find the busiest client on the Usage page, and set a limit for it");
     }
     all
 }
 
-/// Problems that a metric above zero stands for: what, and the cure.
+/// Returns the description and the remedy of each problem that is indicated by a non-zero metric.
 fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)> {
     let own = &front.metrics.own;
     let switches = [
         (
             own.site_unconfirmed.get(),
-            "the other site does not answer and may have been promoted",
-            "restore the connection, or see oxkeeper promote --dry-run",
+            "the other site does not respond and may have been promoted",
+            "restore the connection between the sites, or run oxkeeper promote --dry-run to assess the \
+             situation",
         ),
         (
             own.relearning.get(),
-            "this member has no data that it may trust",
-            "see whether a majority of the others serves; if all were given an older snapshot, see oxkeeper restore --accept-older",
+            "this member has no data that it can trust",
+            "check that a majority of the other members is serving; if all members were restored from \
+             an older snapshot, see oxkeeper restore --accept-older",
         ),
-        (own.disk_stalled.get(), "the disk does not answer", "check the devices of dataDir and dataLogDir"),
+        (own.disk_stalled.get(), "the disk is not responding", "check the devices that hold dataDir and dataLogDir"),
         (
             own.leader_refused.get(),
             "the leader lacks committed transactions that this member has",
-            "decide which data to keep; the log of this member says how",
+            "decide which data to keep; this member's log explains how",
         ),
         (
             own.damaged_sets_kept.get(),
@@ -87,18 +88,18 @@ fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)>
         (
             own.audit_unwritable.get(),
             "the audit log cannot be written",
-            "see its disk, and the rights of audit.file",
+            "check the disk that holds audit.file, and the file's permissions",
         ),
-        (own.skip_acl_enabled.get(), "no ACL is checked: everybody may do everything", "drop skipACL"),
+        (own.skip_acl_enabled.get(), "ACLs are not checked, so every client has full access", "remove skipACL from the configuration"),
         (
             own.secrets_readable_by_others.get(),
-            "files with secrets can be read by others",
-            "chmod 600; the log names them",
+            "files that contain secrets are readable by other users",
+            "run chmod 600 on the files that the log names",
         ),
         (
             front.metrics.unrecoverable_error_count.get(),
-            "the storage failed",
-            "see the log; nothing is promised any more",
+            "the storage has failed",
+            "check the log; this server no longer acknowledges writes",
         ),
     ];
     switches.into_iter().filter(|(count, _, _)| *count > 0).map(|(_, what, cure)| (what, cure))

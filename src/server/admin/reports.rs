@@ -1,10 +1,12 @@
-//! What this member reports to a console, its own or another member's.
+//! Builds this member's status and session reports, both for its own console and for the consoles of other
+//! members.
 //!
 //! # Invariants
 //!
-//! * Clients are named to another member only if this member's own console would show them to the same user over an
-//!   equally protected connection: see [`Disclosure`].
-//! * A report has at most one page of sessions, with names of bounded length.
+//! * This member reveals its clients to another member only if its own console would show them to the same
+//!   user, and only over a connection that is protected as well as that console. `Disclosure` makes this
+//!   decision.
+//! * A report contains at most one page of sessions, and the names in it are of bounded length.
 
 use std::sync::Arc;
 
@@ -28,24 +30,28 @@ use crate::server::telemetry::source::WordSource;
 use crate::types::version::FULL_VERSION;
 use crate::types::{Id, ServerRole};
 
-/// One row more than a page, which shows whether another page follows.
+/// The maximum number of rows in a report. This is one more than a page, so that the receiver can tell
+/// whether another page follows.
 pub const REPORTED_ROWS: usize = CONSOLE_PAGE_ROWS + 1;
 
-/// The protection of this member's console, applied to the inquiries of other members.
+/// The access requirements of this member's console, which also apply to inquiries from other members.
 #[derive(Debug, Clone, Copy, Default)]
 struct Disclosure {
-    /// The console needs no login and listens on loopback.
+    /// Whether the console listens on loopback and requires no authentication.
     is_open: bool,
     needs_https: bool,
     needs_certificate: bool,
-    /// The ports between members accept only certificates for the members' hosts.
+    /// Whether the ports between members accept only certificates that were issued for a member's host.
     certificates_name_members: bool,
 }
 
 impl Disclosure {
+    /// Checks whether the session list may be sent over `link` to be shown to `viewer`. `has_role` says
+    /// whether this member's configuration gives the viewer a role.
     fn check(self, link: Protection, viewer: &Viewer, has_role: bool) -> Result<(), Withheld> {
         let is_member = link.has_login || (link.has_certificate && self.certificates_name_members);
-        // Every user of this machine can read an open console anyway.
+        // An inquiry from loopback needs no authentication if the console is open, because every user of this
+        // machine can read that console anyway.
         if !(is_member || (self.is_open && link.is_loopback)) {
             return Err(Withheld::Unauthenticated);
         }
@@ -59,7 +65,8 @@ impl Disclosure {
     }
 }
 
-/// Makes this server answer the inquiries of other members.
+/// Installs the handler that answers inquiries from other members. `is_open` says whether this member's
+/// console can be used without authentication.
 pub fn answer_inquiries(front: &Arc<Front>, settings: &Settings, providers: &Providers, is_open: bool) {
     let admin = &settings.admin;
     let tls = &settings.tls.quorum;
@@ -70,6 +77,7 @@ pub fn answer_inquiries(front: &Arc<Front>, settings: &Settings, providers: &Pro
         certificates_name_members: tls.hostname_verification && tls.client_hostname_verification,
     };
     let roles = Authenticator::new(&admin.auth, providers, None, None);
+    // The front owns the handler, so a strong reference would create a cycle.
     let weak = Arc::downgrade(front);
     front.inquiries.answer_with(Arc::new(move |question: &[u8], link| {
         let front = weak.upgrade()?;
@@ -88,6 +96,7 @@ pub fn answer_inquiries(front: &Arc<Front>, settings: &Settings, providers: &Pro
     }));
 }
 
+/// Returns this member's status report.
 pub fn status(front: &Front) -> MemberReport {
     let source = WordSource::of_port(front, false);
     let server = source.server();
@@ -109,6 +118,7 @@ pub fn status(front: &Front) -> MemberReport {
     }
 }
 
+/// Returns the first rows of this member's sessions that match `query`.
 pub fn sessions(front: &Front, query: &SessionQuery) -> SessionReport {
     if query.list == SessionList::Live {
         return SessionReport { connected: connected(front, query), ended: Vec::new() };

@@ -1,18 +1,22 @@
-//! The rescue socket: root on this machine gives one session super rights for some minutes.
+//! The rescue socket, a Unix socket through which the local root user can grant superuser rights to one
+//! session for a few minutes.
 //!
-//! The way out when nobody holds ADMIN any more, without a restart and without a superDigest
-//! that is forgotten in a file. `oxkeeper rescue` speaks to it.
+//! This lets an operator repair ACLs when no user has the ADMIN permission any more. It needs no restart, and
+//! no `superDigest` that could be left behind in a configuration file. `oxkeeper rescue` is the client. Root
+//! can also use the socket to list the connected sessions, transfer the leadership or promote a site.
+//!
+//! The client sends one line, which begins with a [`Verb`]. The server answers with one line, which begins
+//! with `ok`, `refused` or `unknown`.
 //!
 //! # Invariants
 //!
-//! * The kernel says who is at the other end; only root (uid 0) is heard, whoever may open the
-//!   socket's file.
-//! * Rights are given to a connection that has a session, for at most [`RESCUE_MINUTES`], and
-//!   end by themselves: with the time, with the connection, with the process.
-//! * Begin and end are logged, audited and counted. Who is connected is told to root alone, too, and
-//!   root alone has a leader hand its leadership over or promotes a site.
-//! * No action begins for a caller that has closed its connection. The caller has reported a failure by then, and the
-//!   operator may have acted on it.
+//! * Every request is refused unless the kernel reports that the peer is root (uid 0), regardless of the
+//!   permissions of the socket file.
+//! * Rights are granted to a connection that has a session, for at most [`RESCUE_MINUTES`]. They end
+//!   automatically when the time is up, the connection closes or the process exits.
+//! * The start and the end of each grant are logged, audited and reflected in a metric.
+//! * No action is started for a caller that has closed its connection. The caller has reported a failure by
+//!   then, and the operator may have acted on it.
 
 use std::io;
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
@@ -42,14 +46,15 @@ use crate::types::decision::{Decision, Operation, Outcome, Who};
 use crate::types::{ServerId, SessionId};
 use crate::zab::sites::{Promotion, PromotionReport, Verdict};
 
-/// Opens the socket and answers on it until the task is aborted.
+/// Binds the socket and spawns a task that answers requests until it is aborted.
 ///
 /// # Errors
 ///
-/// The path cannot be bound; the text names it.
+/// Returns an error that names the path if the socket cannot be bound.
 pub fn open(path: &Path, front: Arc<Front>, audit: Option<Audit>) -> Result<JoinHandle<()>, Failure> {
     let listener = bind(path).map_err(|e| {
-        let cure = "give a path in a directory of this server's account, such as /run/oxkeeper/rescue.sock";
+        let cure = "choose a path in a directory that the server's user can write to, such as \
+             /run/oxkeeper/rescue.sock";
         Failure::new(ExitCode::Invocation, format!("config: rescue.socket: {}: {e}: {cure}", path.display()))
     })?;
     info!(path = %path.display(), "the rescue socket is open to root on this machine");
@@ -58,13 +63,15 @@ pub fn open(path: &Path, front: Arc<Front>, audit: Option<Audit>) -> Result<Join
         loop {
             match listener.accept().await {
                 Ok((stream, _)) => drop(tokio::spawn(Arc::clone(&server).serve(stream))),
-                Err(_) => sleep(Duration::from_millis(RESCUE_LOOK_MS)).await, // no descriptor left
+                // Probably out of file descriptors.
+                Err(_) => sleep(Duration::from_millis(RESCUE_LOOK_MS)).await,
             }
         }
     }))
 }
 
-/// A socket that nobody listens on any more is left over from a crash.
+/// Binds the socket. An existing socket file that refuses connections was left behind by a crash, and is
+/// replaced.
 fn bind(path: &Path) -> io::Result<UnixListener> {
     let left_over = std::fs::symlink_metadata(path).is_ok_and(|meta| meta.file_type().is_socket())
         && std::os::unix::net::UnixStream::connect(path).is_err();
@@ -79,13 +86,13 @@ fn bind(path: &Path) -> io::Result<UnixListener> {
 /// The first word of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verb {
-    /// Give a session super rights: `super <session> <minutes>`.
+    /// Grants superuser rights to a session: `super <session> <minutes>`.
     Super,
-    /// List who is connected.
+    /// Lists the connected sessions.
     Sessions,
-    /// Hand the leadership over, to a member's number if one follows.
+    /// Transfers the leadership. The id of the new leader may follow.
     Transfer,
-    /// Promote this site; the options follow as JSON.
+    /// Promotes this site. The options follow as JSON.
     Promote,
 }
 
@@ -101,13 +108,13 @@ impl Verb {
         }
     }
 
-    /// The verb of a request, and its arguments.
+    /// Splits a request into its verb and its arguments.
     fn split(line: &str) -> Option<(Verb, &str)> {
         Verb::ALL.into_iter().find_map(|verb| Some((verb, line.strip_prefix(verb.name())?.trim())))
     }
 }
 
-/// What is asked: `super <session> <minutes>`.
+/// A parsed `super <session> <minutes>` request.
 #[derive(Debug, PartialEq, Eq)]
 struct Ask {
     session: SessionId,
@@ -131,12 +138,12 @@ impl Ask {
     }
 }
 
-/// Why a request has no result.
+/// The reason why a request produced no result.
 #[derive(Debug, thiserror::Error)]
 enum RequestError {
     #[error("{0}")]
     Refused(String),
-    /// The request is in the member's queue, and cannot be taken back.
+    /// The member did not answer in time. The request is already in its queue, and cannot be withdrawn.
     #[error("the member did not answer in time, and may still act on the request: see its log")]
     Pending,
 }
@@ -147,10 +154,10 @@ impl From<String> for RequestError {
     }
 }
 
-/// Fails if the caller has closed the connection, as a command does when it gives up on a stalled server. A caller that
-/// has only shut down its sending side still waits for the answer.
+/// Fails if the caller has closed the connection, as the command-line tool does when it gives up on a stalled
+/// server. A caller that has only shut down its sending side is still waiting for the answer.
 fn ensure_waiting(caller: &UnixStream) -> Result<(), String> {
-    // The kernel is asked, because the runtime's view of the socket may date from before a stall.
+    // Poll the socket directly, because the runtime's view of it may date from before a stall.
     let mut sockets = [PollFd::new(caller, PollFlags::empty())];
     rustix::io::retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default())))
         .map_err(|e| e.to_string())?;
@@ -178,14 +185,14 @@ impl RescueServer {
                 answer
             }
             Ok(uid) => {
-                warn!(uid, "rescue refused: only root is heard");
+                warn!(uid, "rescue: request refused, because only root may use the rescue socket");
                 self.record(SessionId::NONE, &format!("uid {uid}"), Outcome::Denied, &[("step", "refused")])
                     .await;
-                say(stream, "refused only root is heard").await
+                say(stream, "refused only root may use the rescue socket").await
             }
             Err(e) => {
-                warn!("rescue refused: the system does not tell who asks: {e}");
-                say(stream, "refused the system does not tell who asks").await
+                warn!("rescue: request refused, because the caller's user id cannot be determined: {e}");
+                say(stream, "refused the caller's user id cannot be determined").await
             }
         };
         if let Err(e) = answer {
@@ -193,7 +200,8 @@ impl RescueServer {
         }
     }
 
-    /// One line in, one line out.
+    /// Reads one request, executes it and sends the answer. If the request granted superuser rights, also
+    /// returns the connection that received them and the duration of the grant.
     async fn listen(&self, stream: UnixStream) -> (io::Result<()>, Option<(Arc<Conn>, Duration)>) {
         let mut reader = BufReader::new(stream.take(RESCUE_LINE));
         let mut line = String::new();
@@ -207,7 +215,7 @@ impl RescueServer {
                 serde_json::to_string(&Sessions::of(&self.front)).map_err(|e| e.to_string().into())
             }
             Some((Verb::Transfer, to)) => match self.transfer(to, &stream).await {
-                Ok(()) => Ok("the leadership is handed over".to_owned()),
+                Ok(()) => Ok("the leadership has been transferred".to_owned()),
                 Err(why) => Err(why.into()),
             },
             Some((Verb::Promote, options)) => self.promote(options, &stream).await,
@@ -231,17 +239,18 @@ impl RescueServer {
         (say(stream, &text).await, None)
     }
 
-    /// Has this member hand its leadership over: to the member of this number, or to the one that
-    /// is furthest.
+    /// Makes this member transfer its leadership to the member with the id `to`, or to the most up-to-date
+    /// voter if `to` is empty.
     async fn transfer(&self, to: &str, caller: &UnixStream) -> Result<(), String> {
         let to = match to {
             "" => None,
             number => {
-                Some(ServerId(number.parse().map_err(|_| format!("{number:?} is no server's number"))?))
+                Some(ServerId(number.parse().map_err(|_| format!("{number:?} is not a valid server id"))?))
             }
         };
         self.begin(SessionId::NONE, &[("step", "transfer")]).await?;
         let front = Arc::clone(&self.front);
+        // Check the caller only now, because writing the audit record may have blocked on the disk.
         let outcome = match ensure_waiting(caller) {
             Ok(()) => tokio::task::spawn_blocking(move || actions::transfer(&front, to))
                 .await
@@ -252,14 +261,15 @@ impl RescueServer {
             Ok(()) => (Outcome::Ok, ""),
             Err(why) => (Outcome::Failed, why.as_str()),
         };
-        warn!(to = to.map_or(-1, |to| to.0), detail, "asked to hand the leadership over");
+        warn!(to = to.map_or(-1, |to| to.0), detail, "rescue: a leadership transfer was requested");
         self.record(SessionId::NONE, "root", result, &[("step", "transfer"), ("detail", detail)]).await;
         outcome
     }
 
-    /// Asks this member to promote its site; its report as JSON.
+    /// Asks this member to promote its site, and returns the promotion report as JSON.
     async fn promote(&self, options: &str, caller: &UnixStream) -> Result<String, RequestError> {
         let asked: Promotion = serde_json::from_str(options).map_err(|e| e.to_string())?;
+        // A dry run changes nothing, so it is not audited.
         if asked.dry_run {
             let report = self.run_promotion(asked, caller).await?;
             return Ok(serde_json::to_string(&report).map_err(|e| e.to_string())?);
@@ -272,7 +282,7 @@ impl RescueServer {
             Ok(PromotionReport { verdict: Verdict::Refused(why), .. }) => (Outcome::Failed, why.clone()),
             Ok(report) => (Outcome::Ok, report.findings.join("; ")),
         };
-        warn!(planned = asked.planned, force = asked.force, detail, "asked to promote this site");
+        warn!(planned = asked.planned, force = asked.force, detail, "rescue: a promotion of this site was requested");
         self.record(SessionId::NONE, "root", result, &[("step", step), ("detail", &detail)]).await;
         Ok(serde_json::to_string(&report?).map_err(|e| e.to_string())?)
     }
@@ -294,6 +304,8 @@ impl RescueServer {
         report.ok().and_then(Result::ok).ok_or(RequestError::Pending)
     }
 
+    /// Executes a `super` request. Returns the connection that received the rights and their duration in
+    /// minutes. The caller must then call `revoke_when_due`.
     async fn grant(&self, line: &str, caller: &UnixStream) -> Result<(Arc<Conn>, u64), String> {
         let ask = Ask::parse(line)?;
         let minutes = ask.minutes.to_string();
@@ -308,12 +320,12 @@ impl RescueServer {
             return Err(format!("session {} has super rights already", ask.session));
         }
         self.front.metrics.own.rescue_sessions.inc();
-        warn!(session = %ask.session, peer = %conn.peer, minutes, "rescue: the session has super rights for a time");
+        warn!(session = %ask.session, peer = %conn.peer, minutes, "rescue: granted temporary superuser rights to the session");
         self.record(ask.session, "root", Outcome::Ok, &extra).await;
         Ok((conn, ask.minutes))
     }
 
-    /// Until the time is over, or the connection.
+    /// Waits until `length` has elapsed or the connection has closed, and then revokes the superuser rights.
     async fn keep(&self, conn: Arc<Conn>, length: Duration) {
         let ends = clock::mono() + length;
         while conn.phase() != Phase::Closed {
@@ -325,23 +337,26 @@ impl RescueServer {
         }
         conn.revoke_super();
         self.front.metrics.own.rescue_sessions.dec();
-        warn!(session = %conn.session_id(), "rescue: the super rights of the session have ended");
+        warn!(session = %conn.session_id(), "rescue: the session's superuser rights have ended");
         self.record(conn.session_id(), "root", Outcome::Ok, &[("step", "end")]).await;
     }
 
-    /// Fails if `audit.required` is set and the request cannot be recorded.
+    /// Records in the audit log that an action is about to start. Fails if `audit.required` is set and the
+    /// record cannot be written.
     async fn begin(&self, session: SessionId, extra: &[(&'static str, &str)]) -> Result<(), String> {
         let begun = self.with_decision(session, "root", Outcome::Ok, extra, Audit::begin).await?;
         begun.transpose().map(drop).map_err(|why| why.to_string())
     }
 
+    /// Records the result of an action in the audit log. A failure to do so is only logged.
     async fn record(&self, session: SessionId, user: &str, outcome: Outcome, extra: &[(&'static str, &str)]) {
         if let Err(why) = self.with_decision(session, user, outcome, extra, Audit::end).await {
-            warn!("rescue: the result was not recorded: {why}");
+            warn!("rescue: cannot record the result in the audit log: {why}");
         }
     }
 
-    /// Calls `record` on a thread that may wait for the disk. `None` if there is no audit log.
+    /// Builds an audit decision and passes it to `record` on a thread that may block on the disk. Returns
+    /// `None` if there is no audit log.
     async fn with_decision<R: Send + 'static>(
         &self,
         session: SessionId,
@@ -367,6 +382,7 @@ impl RescueServer {
     }
 }
 
+/// Sends one line and shuts down the sending side of the socket.
 async fn say(mut stream: UnixStream, text: &str) -> io::Result<()> {
     stream.write_all(format!("{text}\n").as_bytes()).await?;
     stream.shutdown().await
@@ -434,8 +450,8 @@ mod tests {
         server.front.metrics.own.rescue_sessions.inc();
         let begun = clock::mono();
         server.keep(Arc::clone(&conn), Duration::from_millis(30)).await;
-        assert!(clock::mono().since(begun) >= Duration::from_millis(30), "not before");
-        assert!(!is_super(), "the connection stands, its rights do not");
+        assert!(clock::mono().since(begun) >= Duration::from_millis(30), "the rights must not end early");
+        assert!(!is_super(), "the rights must end although the connection is still open");
         assert_eq!(conn.phase(), Phase::Fresh);
         assert_eq!(server.front.metrics.own.rescue_sessions.get(), 0);
     }

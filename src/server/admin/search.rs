@@ -1,29 +1,31 @@
-//! Search for znodes by a part of their names.
+//! Searches for znodes by a substring of their name, for the console's tree browser.
 //!
 //! # Invariants
 //!
-//! * Nothing is told that a client with the same identity could not list.
-//! * The tree is held for [`SEARCH_STEP`] znodes at a time, and at most [`SEARCH_ZNODES`] are looked at. A long path
-//!   counts as several znodes, so the work is bounded whatever the names are.
+//! * The result contains only znodes that a client with the same identities could list.
+//! * The tree is locked for [`SEARCH_STEP`] znodes at a time, and the search stops after [`SEARCH_ZNODES`]
+//!   znodes. A long path counts as several znodes, so the work is bounded regardless of the length of the
+//!   names.
 
 use crate::auth::{Caller, any_of};
 use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_ROWS, SEARCH_BYTES_A_ZNODE, SEARCH_STEP, SEARCH_ZNODES};
 use crate::replica::Shared;
 use crate::types::perms;
 
-/// What was found.
+/// The result of a search.
 #[derive(Debug)]
 pub struct Found {
-    /// Paths, at most [`CONSOLE_ROWS`].
+    /// The matching paths in sorted order, at most [`CONSOLE_ROWS`] of them.
     pub paths: Vec<String>,
-    /// Not everything was looked at.
+    /// Whether the search reached a limit, so that there may be further matches.
     pub cut: bool,
 }
 
-/// Znodes below `path` whose name has `part` in it, whatever the case.
+/// Finds the znodes below `path` whose name contains `part`, ignoring case.
 pub fn search(shared: &Shared, caller: Caller<'_>, path: &str, part: &str) -> Found {
     let part = part.to_lowercase();
-    // Znodes whose children are to be looked at, and how many of those were.
+    // A stack of znodes that remain to be searched, each with the number of its children that were already
+    // examined. The root is the empty string, so that appending `/name` gives a valid path.
     let mut open = vec![(if path == "/" { String::new() } else { path.to_owned() }, 0)];
     let mut paths = Vec::new();
     let mut found_bytes = 0;
@@ -36,6 +38,7 @@ pub fn search(shared: &Shared, caller: Caller<'_>, path: &str, part: &str) -> Fo
         looked += 1 + parent.len() / SEARCH_BYTES_A_ZNODE;
         let store = shared.store();
         let name = if parent.is_empty() { "/" } else { &parent };
+        // Skip the whole subtree if the znode has been deleted or the caller may not list its children.
         let Some(node) = store.tree.get(name).filter(|node| any_of(node.acl(), perms::READ, caller)) else {
             continue;
         };

@@ -1,7 +1,8 @@
-//! Joins what all members know about one page of sessions.
+//! Merges the session reports of all members into one page of the console's session list.
 //!
-//! Every member returns its first rows after the previous page, in the same order. The first rows of their union are
-//! therefore the page, and no member sends more than a page however many sessions it has.
+//! All members sort their sessions in the same order, and each returns its first rows after the end of the
+//! previous page. The first rows of the union of these reports therefore form the requested page, and no
+//! member has to send more than a page, however many sessions it has.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,17 +14,20 @@ use crate::os::clock;
 use crate::replica::Shared;
 use crate::types::SessionId;
 
-/// Reports with the id of their member, which a standalone server lacks.
+/// Session reports, each with the id of the member that sent it. The id is `None` on a standalone server.
 pub type Reports = Vec<(Option<u64>, SessionReport)>;
 
-/// The rows of a page, and the position of the last one if more follow.
+/// Returns the first page of `rows` and, if more rows follow, the position of the last row on that page.
 fn first_page<T>(rows: BTreeMap<Position, T>) -> (Vec<T>, Option<Position>) {
     let last = rows.keys().nth(CONSOLE_PAGE_ROWS - 1).copied().filter(|_| rows.len() > CONSOLE_PAGE_ROWS);
     (rows.into_values().take(CONSOLE_PAGE_ROWS).collect(), last)
 }
 
+/// Builds one page of live sessions. Also returns the position after which the next page starts, if there is
+/// one.
 pub fn live(shared: &Shared, query: &SessionQuery, reports: Reports) -> (Vec<LiveLine>, Option<Position>) {
-    // The replicated table also has the sessions whose clients are not connected anywhere.
+    // Start from the replicated session table, which also contains sessions whose client is not connected to
+    // any member.
     let mut ids: Vec<i64> = shared.store().sessions.keys().copied().collect();
     ids.retain(|id| query.is_on_or_after_page(Position::new(0, *id)) && query.matches(*id, &[]));
     ids.sort_unstable_by_key(|id| id.cast_unsigned());
@@ -33,7 +37,8 @@ pub fn live(shared: &Shared, query: &SessionQuery, reports: Reports) -> (Vec<Liv
     for (member, report) in reports {
         for connection in report.connected {
             let row = rows.entry(Position::new(0, connection.id)).or_insert_with(|| line(connection.id));
-            // A client that has just moved is still connected to two members.
+            // A client that has just moved may still have connections to two members. Show the one that was
+            // active more recently.
             if row.connection.as_ref().is_none_or(|other| connection.silent_ms < other.silent_ms) {
                 row.member = member;
                 row.connection = Some(connection);
@@ -45,6 +50,7 @@ pub fn live(shared: &Shared, query: &SessionQuery, reports: Reports) -> (Vec<Liv
     (lines, next)
 }
 
+/// Fills in the session's timeout, the time until it expires, and the number of its ephemeral znodes.
 fn complete(shared: &Shared, line: &mut LiveLine) {
     let tracked = shared.with_sessions(|tracker| tracker.get(line.id));
     let timing = match &line.connection {
@@ -61,7 +67,7 @@ fn complete(shared: &Shared, line: &mut LiveLine) {
     line.ephemerals = store.tree.ephemerals_of(line.id.0) as u64;
 }
 
-/// The ids of the ended sessions in `reports` that belong on the page.
+/// Returns the ids of the ended sessions in `reports` that belong on the page.
 pub fn ended_ids(reports: &Reports) -> Vec<i64> {
     let sessions = reports.iter().flat_map(|(_, report)| &report.ended);
     let sorted: BTreeSet<(Position, i64)> =
@@ -69,6 +75,8 @@ pub fn ended_ids(reports: &Reports) -> Vec<i64> {
     sorted.into_iter().take(REPORTED_ROWS).map(|(_, id)| id).collect()
 }
 
+/// Builds one page of ended sessions, merging what different members know about the same session. Also
+/// returns the position after which the next page starts, if there is one.
 pub fn ended(reports: Reports) -> (Vec<EndedLine>, Option<Position>) {
     let mut rows: BTreeMap<Position, EndedLine> = BTreeMap::new();
     for (member, report) in reports {

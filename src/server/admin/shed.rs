@@ -1,8 +1,8 @@
-//! `shed_connections`: closes a share of the client connections, so that their clients go to other servers.
+//! The `shed_connections` command, which closes a percentage of the client connections so that those clients
+//! move to other servers.
 //!
-//! # Invariants
-//!
-//! * Sessions live on; their clients reconnect. Never more than the share that was asked for is closed.
+//! The sessions stay alive, and their clients reconnect. The number of connections is rounded down, so the
+//! command never closes more than the requested percentage.
 
 use std::io::Read as _;
 
@@ -13,7 +13,8 @@ use crate::net::http::{HttpRequest, Reply, StatusCode};
 use crate::os::entropy;
 use crate::server::clients::front::Front;
 
-/// Closes what the body asks for; the reply and what the audit log says.
+/// Closes the percentage of connections that the request body specifies. Returns the HTTP reply and the
+/// detail text for the audit record.
 pub fn shed(mut asked: HttpRequest, front: &Front) -> (Reply, String) {
     let mut body = String::new();
     let read = asked.body.read_to_string(&mut body);
@@ -27,7 +28,8 @@ pub fn shed(mut asked: HttpRequest, front: &Front) -> (Reply, String) {
     for registry in [&front.plain, &front.secure] {
         let all = registry.all();
         let count = all.len() * percentage / 100;
-        // Any of them: those that came first are no worse than the others.
+        // Start at a random position, so that the connections at the start of the list are not always the
+        // ones that are closed.
         let first = if all.is_empty() { 0 } else { (entropy::fraction() * all.len() as f64) as usize };
         for entry in all.iter().cycle().skip(first).take(count) {
             entry.waker().kill(Kill::Shed);

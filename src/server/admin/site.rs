@@ -1,12 +1,13 @@
-//! The admin server's site: who may ask what, and where it is answered.
+//! Routes, authorizes and audits the HTTP requests to the admin server.
 //!
 //! # Invariants
 //!
-//! * Nothing but health and metrics is told to somebody who has shown no identity, unless the port is one of
-//!   this machine alone and nothing was configured; snapshot, restore and the console's actions never are.
-//! * What changes something is not done for another site's page in somebody's browser, and whatever is done or
-//!   denied is audited.
-//! * The address of whoever asks is that of the socket.
+//! * An unauthenticated client can read only health information and metrics. The exception is an *open* admin
+//!   server, which listens on loopback and has no `admin.auth.*` settings. Even there, `snapshot`, `restore`
+//!   and the console's actions require authentication.
+//! * A request that changes something is refused if a page of another site may have made the browser send it.
+//! * Every request that changes something is audited, whether it is executed or denied.
+//! * The client's address is always taken from the socket, never from a header.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -33,25 +34,26 @@ use crate::os::clock;
 use crate::server::clients::front::Front;
 use crate::types::ServerId;
 
+/// The request handler of the admin server.
 pub struct AdminSite {
-    /// The server.
+    /// The running server.
     pub front: Arc<Front>,
     pub console: Console,
-    /// Who is who.
     pub authenticator: Authenticator,
-    /// `admin.commandURL`, without a slash at its end.
+    /// The value of `admin.commandURL`, without a trailing slash.
     pub commands: String,
-    /// Nothing was configured about identities, and the port is one of this machine alone.
+    /// Whether most requests are allowed without authentication. This is the case if the port is bound to
+    /// loopback and `admin.auth.*` is not configured.
     pub open: bool,
-    /// The host that was configured to listen on.
+    /// The host that the admin server is configured to listen on.
     pub host: String,
-    /// What was configured, as far as it may be told.
+    /// The configuration that commands may show, with secrets removed.
     pub told: Told,
-    /// Snapshots out, snapshots in.
+    /// The handler of the `snapshot` and `restore` commands.
     pub snapshots: Snapshots,
 }
 
-/// What is asked for.
+/// The target of a request, as determined by its URL path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Place<'a> {
     List,
@@ -62,18 +64,20 @@ enum Place<'a> {
     Nowhere,
 }
 
-/// What may be asked without identity: is the server well, and its figures.
+/// Returns whether a command can be run without authentication. Only the health check and the metrics can.
 fn is_public(command: Option<Command>) -> bool {
     matches!(command, Some(Command::Ruok | Command::Monitor))
 }
 
 impl AdminSite {
+    /// Maps a URL path to its route.
     fn place<'a>(&self, path: &'a str) -> Place<'a> {
         let own = !self.commands.is_empty();
         match path.strip_prefix(self.commands.as_str()) {
             Some("" | "/") if own => return Place::List,
             Some(rest) => match rest.strip_prefix('/') {
-                // Where commands stand at the root, pages stand beside them.
+                // If `admin.commandURL` is the root, commands and pages share one namespace, so only known
+                // command names are routed as commands.
                 Some(name) if own || Command::parse(name).is_some() => return Place::Command(name),
                 _ => {}
             },
@@ -86,12 +90,13 @@ impl AdminSite {
         }
     }
 
+    /// Authenticates, authorizes and answers one request.
     fn route(&self, asked: HttpRequest) -> Reply {
         if asked.method == Method::TRACE {
-            return Reply::text(StatusCode::FORBIDDEN, "TRACE is not answered\n");
+            return Reply::text(StatusCode::FORBIDDEN, "TRACE is not allowed\n");
         }
         if ![Method::GET, Method::HEAD, Method::POST].contains(&asked.method) {
-            let reply = Reply::text(StatusCode::METHOD_NOT_ALLOWED, "GET, HEAD and POST are taken\n");
+            let reply = Reply::text(StatusCode::METHOD_NOT_ALLOWED, "only GET, HEAD and POST are allowed\n");
             return reply.with(header::ALLOW, "GET, HEAD, POST");
         }
         if asked.path == LOGOUT {
@@ -102,11 +107,14 @@ impl AdminSite {
         if place == Place::Nowhere {
             return Reply::text(
                 StatusCode::NOT_FOUND,
-                format!("there is nothing here; see {}\n", self.commands),
+                format!("not found; the admin commands are listed at {}\n", self.commands),
             );
         }
+        // An open admin server has no authentication, so it checks the `Host` header to guard against DNS
+        // rebinding.
         if self.open && !is_this_host(asked.header(header::HOST), &self.host) {
-            let why = "ask for this machine by its address or as localhost: names of others may be made to lead here\n";
+            let why = "unexpected Host header: use localhost or this machine's IP address in the URL, because \
+                 other names could be pointed at this machine by a third party\n";
             return Reply::text(StatusCode::MISDIRECTED_REQUEST, why);
         }
         let known = match self.authenticator.identify(&asked) {
@@ -117,6 +125,7 @@ impl AdminSite {
             Ok(()) => self.give(asked, &place, known.as_ref()),
             Err(reply) => *reply,
         };
+        // Complete Kerberos mutual authentication, even if the request itself was denied.
         match known.and_then(|known| known.token) {
             Some(token) => {
                 reply.with(header::WWW_AUTHENTICATE, &format!("Negotiate {}", STANDARD.encode(token)))
@@ -125,7 +134,7 @@ impl AdminSite {
         }
     }
 
-    /// What one must be for what is asked.
+    /// Returns the role that a route requires.
     fn needed(place: &Place<'_>) -> AdminRole {
         match place {
             Place::Command(name) => Command::parse(name).map_or(AdminRole::Read, Command::role),
@@ -134,6 +143,7 @@ impl AdminSite {
         }
     }
 
+    /// Checks whether the request is allowed. If it is not, returns the reply to send.
     fn permit(
         &self,
         asked: &HttpRequest,
@@ -145,6 +155,7 @@ impl AdminSite {
             Place::Command(name) => Command::parse(name),
             _ => None,
         };
+        // Check for forgery first. It applies to an open admin server and to authenticated users alike.
         if needed > AdminRole::Read
             && let Some(why) = forgery_refusal(asked, place)
         {
@@ -162,8 +173,9 @@ impl AdminSite {
             return Ok(());
         }
         if role.is_none() && is_basic(asked) {
-            // Any password proves some digest, so a mistyped one looks like a user without a role. After a 403 the
-            // browser would keep sending it.
+            // Every password yields some digest id, so a mistyped password looks like a user without a role.
+            // Answer with 401 so that the browser prompts again. After a 403 it would keep sending the same
+            // password.
             let why = "Not authenticated: wrong user or password, or the user has no role in admin.auth";
             self.denied(asked, Some(known), place, why);
             return Err(Box::new(self.challenge(asked, place, why)));
@@ -173,20 +185,21 @@ impl AdminSite {
         Err(Box::new(refuse(StatusCode::FORBIDDEN, place, &why)))
     }
 
-    /// Who holds every right on `/` may take and restore snapshots, as in ZooKeeper.
+    /// Returns the `Restore` role if the request needs it and the user has all permissions on `/`. As in
+    /// ZooKeeper, such a user may take and restore snapshots.
     fn root_role(&self, known: &Known, needed: AdminRole) -> Option<AdminRole> {
         let serving = self.front.serving().filter(|_| needed == AdminRole::Restore)?;
         self.authenticator.rules_root(known, &serving.shared).then_some(AdminRole::Restore)
     }
 
-    /// Nobody, or nobody who could prove it.
+    /// Builds the 401 reply to a request whose credentials are missing (`refusal` is `None`) or were refused.
     fn unknown(&self, asked: &HttpRequest, place: &Place<'_>, refusal: Option<&Refusal>) -> Reply {
         let text = match refusal {
             None => "Auth info is missing for the command",
             Some(refusal) => {
                 let (cause, detail) = (refusal.reason.cause(), refusal.detail.escape_debug().to_string());
                 let who = refusal.who.as_deref().unwrap_or("unknown").escape_debug().to_string();
-                warn!(peer = %asked.peer, reason = %refusal.reason, who, detail, "admin login refused: {cause}");
+                warn!(peer = %asked.peer, reason = %refusal.reason, who, detail, "admin server: authentication failed: {cause}");
                 if let Some(audit) = self.front.audit() {
                     audit.refused_at(asked.peer.ip(), "admin", refusal);
                 }
@@ -218,12 +231,14 @@ impl AdminSite {
         }
     }
 
-    /// The reply to an action that must not begin, because `audit.required` is set and it cannot be recorded.
+    /// Records in the audit log that an action is about to start. If `audit.required` is set and the record
+    /// cannot be written, returns the reply to send, and the action must not be performed.
     fn unrecorded(&self, user: Option<&str>, peer: IpAddr, place: &Place<'_>, detail: &str) -> Option<Reply> {
         let why = self.front.audit()?.begin_admin(user, Some(peer), audit_name(place), detail).err()?;
         Some(refuse(StatusCode::SERVICE_UNAVAILABLE, place, &why.to_string()))
     }
 
+    /// Answers a request that has been authorized.
     fn give(&self, asked: HttpRequest, place: &Place<'_>, known: Option<&Known>) -> Reply {
         let source = LiveSource::new(&self.front, &self.told);
         let visit = Visit {
@@ -257,7 +272,8 @@ impl AdminSite {
             }
         };
         let Some(action) = action else {
-            let why = format!("ask for {END_SESSION}?session=0x100000a1b2c0000 or {TRANSFER}?to=2");
+            let why = format!("missing or invalid parameter: expected {END_SESSION}?session=0x100000a1b2c0000 or \
+                 {TRANSFER}?to=2");
             return refuse(StatusCode::BAD_REQUEST, place, &why);
         };
         if asked.method == Method::POST
@@ -285,7 +301,7 @@ impl AdminSite {
         let place = Place::Command(name);
         if command.is_post() != (asked.method == Method::POST) {
             let (takes, also) = if command.is_post() { ("POST", "") } else { ("GET", ", HEAD") };
-            let why = format!("{} is asked by {takes}", command.name());
+            let why = format!("{} requires the HTTP method {takes}", command.name());
             let reply = refuse(StatusCode::METHOD_NOT_ALLOWED, &place, &why);
             return reply.with(header::ALLOW, &format!("{takes}{also}"));
         }
@@ -294,10 +310,11 @@ impl AdminSite {
         }
         let words = self.front.words();
         let mut permit = None;
+        // Expensive commands share their rate limiter with the four-letter words.
         if command.is_expensive() {
             permit = words.limiter().admit(clock::mono());
             if permit.is_none() {
-                return refuse(StatusCode::TOO_MANY_REQUESTS, &place, "asked for too often");
+                return refuse(StatusCode::TOO_MANY_REQUESTS, &place, "too many requests for expensive commands; try again later");
             }
         }
         let (user, peer) = (known.map(|known| known.name.clone()), asked.peer);
@@ -329,14 +346,17 @@ impl AdminSite {
         reply
     }
 
-    /// The list of commands, as ZooKeeper's.
+    /// Renders the list of commands in the same format as ZooKeeper.
     fn links(&self) -> String {
         let names = Command::ALL.iter().map(|command| command.name());
         html! { @for name in names { a href={ (self.commands) "/" (name) } { (name) } (PreEscaped("\n<br/>\n")) } }.into_string()
     }
 }
 
-/// Makes a browser forget its password: it drops one that is refused, and keeps the placeholder that the script sends.
+/// Makes a browser forget the user's password.
+///
+/// A browser discards credentials that are answered with 401, so real credentials always get that status. The
+/// placeholder that the console's script sends is accepted, so the browser remembers it instead.
 fn log_out(request: &HttpRequest) -> Reply {
     if is_logged_out(request) {
         return pages::logged_out(StatusCode::OK);
@@ -344,7 +364,7 @@ fn log_out(request: &HttpRequest) -> Reply {
     pages::logged_out(StatusCode::UNAUTHORIZED).with(header::WWW_AUTHENTICATE, BASIC_CHALLENGE)
 }
 
-/// The `command` of an audit record.
+/// Returns the value of the `command` field in the audit record for a route.
 fn audit_name(place: &Place<'_>) -> &'static str {
     match place {
         Place::Command(name) => Command::parse(name).map_or("unknown", Command::name),
@@ -355,7 +375,8 @@ fn audit_name(place: &Place<'_>) -> &'static str {
     }
 }
 
-/// A refusal in the form of a command's answer.
+/// Builds an error reply: JSON in the usual response format for a command, and plain text for any other
+/// route.
 fn refuse(status: StatusCode, place: &Place<'_>, why: &str) -> Reply {
     match place {
         Place::Command(name) => {
@@ -365,9 +386,9 @@ fn refuse(status: StatusCode, place: &Place<'_>, why: &str) -> Reply {
     }
 }
 
-/// The reason to refuse a privileged request that another site may have caused.
+/// Returns the reason for refusing a privileged request if another site may have caused it.
 fn forgery_refusal(asked: &HttpRequest, place: &Place<'_>) -> Option<&'static str> {
-    // GET of a console action only shows the question, so an operator may type its URL.
+    // A GET request for a console action only shows the confirmation page, so an operator may type its URL.
     let only_asks = matches!(place, Place::EndSession | Place::Transfer) && asked.method != Method::POST;
     match Initiator::of(asked) {
         Initiator::Program | Initiator::OwnPage => None,
@@ -380,9 +401,9 @@ fn forgery_refusal(asked: &HttpRequest, place: &Place<'_>) -> Option<&'static st
     }
 }
 
-/// Does `Host` name this machine: an address, `localhost`, or what was configured?
+/// Returns whether the `Host` header is an IP address, `localhost` or the configured host name.
 fn is_this_host(host: Option<&str>, configured: &str) -> bool {
-    // HTTP/1.0 knows no Host; browsers always send it.
+    // HTTP/1.0 clients may omit `Host`. Browsers always send it, so such a request is not from a browser.
     let Some(host) = host else { return true };
     let name = match host.strip_prefix('[') {
         Some(six) => six.split_once(']').map_or(six, |(six, _)| six),
@@ -400,6 +421,7 @@ impl Site for AdminSite {
 
     fn taken(&self, method: &Method, path: &str) -> Taken {
         let Place::Command(name) = self.place(path) else { return Taken::Whole };
+        // Snapshots can be very large, so they are streamed in both directions instead of being buffered.
         match Command::parse(name) {
             Some(Command::RestoreSnapshot) if *method == Method::POST => Taken::Streamed,
             Some(Command::Snapshot) if *method == Method::GET => Taken::Streamed,

@@ -1,9 +1,8 @@
-//! `snapshot` and `restore`: the database out as one file, and in again.
+//! The `snapshot` and `restore` admin commands, which export the database as a single file and import such a
+//! file.
 //!
-//! # Invariants
-//!
-//! * Both are asked for once an interval, each for itself.
-//! * Both need snapshots that say their last transaction (`serializeLastProcessedZxid.enabled`), as in ZooKeeper.
+//! Each of the two commands has its own rate limiter, which allows one call per interval. As in ZooKeeper,
+//! both commands require that snapshots record their last zxid (`serializeLastProcessedZxid.enabled`).
 
 use std::fs::File;
 use std::time::Duration;
@@ -19,15 +18,16 @@ use crate::server::clients::front::Front;
 const LAST_ZXID: HeaderName = HeaderName::from_static("last_zxid");
 const SNAPSHOT_SIZE: HeaderName = HeaderName::from_static("snapshot_size");
 
-/// Snapshots out, snapshots in.
+/// The handler of the `snapshot` and `restore` commands. A command's rate limiter is `None` if the command is
+/// disabled.
 pub struct Snapshots {
     snapshot: Option<RateLimiter>,
     restore: Option<RateLimiter>,
-    /// `serializeLastProcessedZxid.enabled`.
+    /// The value of `serializeLastProcessedZxid.enabled`.
     told_zxid: bool,
 }
 
-/// What an answer says, and what the audit log does.
+/// The HTTP reply to a command, and the detail text for its audit record.
 type Answered = (Reply, String);
 
 fn answer(name: &str, status: StatusCode, data: Fields, error: Option<&str>) -> Answered {
@@ -36,7 +36,7 @@ fn answer(name: &str, status: StatusCode, data: Fields, error: Option<&str>) -> 
 }
 
 impl Snapshots {
-    /// By `admin.snapshot.*`, `admin.restore.*` and `admin.rateLimiterIntervalInMS`.
+    /// Creates the handler from `admin.snapshot.*`, `admin.restore.*` and `admin.rateLimiterIntervalInMS`.
     pub fn new(settings: &Settings) -> Snapshots {
         let admin = &settings.admin;
         let interval = Duration::from_millis(u64::from(admin.rate_limiter_interval_ms));
@@ -48,7 +48,8 @@ impl Snapshots {
         }
     }
 
-    /// What stands against it, in ZooKeeper's order.
+    /// Checks the preconditions of a command in the same order as ZooKeeper, and returns the error reply for
+    /// the first one that fails. If all of them hold, the call counts against the rate limit.
     fn against(&self, name: &str, limiter: &Option<RateLimiter>) -> Option<Answered> {
         let refuse = |status, why: &str| Some(answer(name, status, Fields::new(), Some(why)));
         let Some(limiter) = limiter else {
@@ -68,7 +69,7 @@ impl Snapshots {
         None
     }
 
-    /// Takes a snapshot, and sends it unless `streaming=false`.
+    /// Takes a snapshot, and sends it in the response body unless the request has `streaming=false`.
     pub fn take(&self, asked: &HttpRequest, front: &Front) -> Answered {
         let name = "snapshot";
         if let Some(refusal) = self.against(name, &self.snapshot) {
@@ -81,7 +82,7 @@ impl Snapshots {
         let taken = match front.snapshots() {
             Some(service) => service.take().and_then(|written| {
                 let opened = File::open(&written.path).and_then(|file| Ok((file.metadata()?.len(), file)));
-                // The thread of snapshots counts its own failures.
+                // Count only a failure to open the file. The snapshot thread counts its own failures.
                 let opened = opened.inspect_err(|_| front.metrics.snapshot_error_count.inc());
                 opened.map(|(size, file)| (written.zxid, size, file)).map_err(|e| format!("disk: {e}"))
             }),
@@ -104,13 +105,15 @@ impl Snapshots {
         (reply, format!("last zxid {zxid}, {size} bytes"))
     }
 
-    /// Puts the snapshot in the body in place of everything.
+    /// Replaces the entire database with the snapshot in the request body.
     pub fn restore(&self, mut asked: HttpRequest, front: &Front) -> Answered {
         let name = "restore";
         let Some(service) = front.snapshots() else {
             let why = "the server does not serve yet";
             return answer(name, StatusCode::INTERNAL_SERVER_ERROR, Fields::new(), Some(why));
         };
+        // An ensemble member never accepts a restore. Check that first, so that the attempt does not use up
+        // the rate limit.
         if self.restore.is_some()
             && let Err(why) = service.restores()
         {

@@ -1,8 +1,9 @@
-//! What the admin server is told: four-letter words' facts, and those of the ensemble and of files.
+//! Supplies the data that the admin commands report: everything that the four-letter words report, plus
+//! information about the ensemble, the configuration and the snapshot files.
 //!
 //! # Invariants
 //!
-//! * No secret is told: values of secret keys are replaced before they are kept.
+//! * Secrets are never reported. They are masked before the configuration is stored here.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -24,22 +25,23 @@ use crate::server::telemetry::source::WordSource;
 use crate::tree::{SessionScan, UsageScan};
 use crate::types::{ServerRole, SessionId, Zxid};
 
-/// What stands in place of a secret.
+/// The placeholder that replaces a secret.
 const HIDDEN: &str = "***";
 
-/// What was configured, as far as it may be told.
+/// The server's configuration with all secrets masked, so that admin commands can show it.
 #[derive(Debug, Clone, Default)]
 pub struct Told {
-    /// zoo.cfg.
+    /// The text of zoo.cfg at startup.
     pub initial_configuration: String,
-    /// By Java property.
+    /// The configured values, keyed by their Java system property names.
     pub properties: Vec<(String, String)>,
-    /// The host of the plain client port.
+    /// The address that the plaintext client port is bound to.
     pub client_host: String,
 }
 
 impl Told {
-    /// Reads zoo.cfg as it is now, at the start.
+    /// Reads and redacts zoo.cfg. This is called once at startup, so later changes to the file are not
+    /// reflected.
     pub fn of(settings: &Settings) -> Told {
         let text = settings.quorum.config_file.as_deref().and_then(read).unwrap_or_default();
         let properties = settings.written.iter().map(|(name, value)| (name.clone(), value.clone()));
@@ -53,7 +55,8 @@ fn read(path: &Path) -> Option<String> {
     std::fs::read_to_string(path).ok().filter(|_| small)
 }
 
-/// zoo.cfg as far as it may be told. A line that goes on from the one before may hold the rest of a secret.
+/// Masks the secrets in the text of zoo.cfg. Continuation lines are always masked, because they may contain
+/// the rest of a secret.
 fn without_secrets(text: &str) -> String {
     let text = text.replace("\r\n", "\n");
     let mut goes_on = false;
@@ -65,11 +68,12 @@ fn without_secrets(text: &str) -> String {
     lines.collect()
 }
 
-/// A line of zoo.cfg whose value may be told: those of secrets and of keys that no table knows may not.
+/// Masks the secret in one line of zoo.cfg. The values of unknown keys are masked too, because they might be
+/// secrets.
 fn without_secret(line: &str) -> String {
     let trimmed = line.trim_start();
     if trimmed.is_empty() || trimmed.starts_with(['#', '!']) {
-        // A comment may hold an old password.
+        // Keep only the comment marker, because a comment may contain an old password.
         return trimmed.chars().take(1).collect();
     }
     let entry = parse_properties(line.as_bytes()).ok().and_then(|mut entries| entries.pop());
@@ -79,7 +83,8 @@ fn without_secret(line: &str) -> String {
             shown if shown == value => line.to_owned(),
             shown => format!("{key}={shown}"),
         },
-        // Without a sign behind it the word may be no key, but a piece of a secret.
+        // Show an unknown key only if `=` or `:` follows it. Otherwise the word may be part of a secret
+        // rather than a key.
         None if line.split_once(['=', ':']).is_some_and(|(name, _)| name.trim() == key) => {
             format!("{key}={HIDDEN}")
         }
@@ -87,7 +92,7 @@ fn without_secret(line: &str) -> String {
     }
 }
 
-/// The live server.
+/// The data source that reads from the running server.
 pub struct LiveSource<'a> {
     plain: WordSource<'a>,
     secure: WordSource<'a>,
@@ -95,7 +100,7 @@ pub struct LiveSource<'a> {
 }
 
 impl<'a> LiveSource<'a> {
-    /// Over the front; `told` is what was configured.
+    /// Creates a source that reports on `front`. `told` is the redacted configuration.
     pub fn new(front: &'a Front, told: &'a Told) -> LiveSource<'a> {
         let [plain, secure] = [false, true].map(|secure| WordSource::of_port(front, secure));
         LiveSource { plain, secure, told }
@@ -138,7 +143,7 @@ impl AdminSource for LiveSource<'_> {
         let shared = self.plain.shared()?;
         let all = shared.store().tree.usage(path)?;
         let mut scan = UsageScan::new(path, depth, most);
-        // The tree is given back between two steps.
+        // The lock on the tree is released after each step, so that a long scan does not block writes.
         while scan.step(&shared.store().tree) {}
         let (cut, mut largest) = (scan.is_cut(), scan.largest());
         let mut sessions = SessionScan::new(&mut largest);
@@ -161,7 +166,8 @@ impl AdminSource for LiveSource<'_> {
     }
 }
 
-/// The snapshot with the highest zxid, and when it was written, in seconds.
+/// Returns the highest zxid among the snapshots in `dir`, and the modification time of that snapshot in
+/// seconds since the Unix epoch.
 fn newest_snapshot(dir: &Path) -> Option<(Zxid, i64)> {
     let entries = std::fs::read_dir(dir).ok()?.flatten();
     let snapshots = entries.filter_map(|entry| {
@@ -233,7 +239,7 @@ impl Source for LiveSource<'_> {
 
     fn monitor(&self) -> MonitorStatus {
         let monitor = self.plain.monitor();
-        // A member without a role is no standalone server.
+        // An ensemble member that currently has no role must not be reported as a standalone server.
         match (self.plain.front.ensemble_status(), self.serving()) {
             (Some(_), false) => MonitorStatus { mode: ServerRole::ReadOnly, ..monitor },
             _ => monitor,
@@ -276,7 +282,7 @@ mod tests {
         assert_eq!(without_secret("limit.job.who = digest:job:geheim"), "limit.job.who=digest:job:***");
         assert_eq!(without_secret("limit.job.who = sasl:job"), "limit.job.who = sasl:job");
         assert_eq!(without_secret(""), "");
-        // A blank ends a key, too.
+        // Whitespace also ends a key.
         assert_eq!(without_secret("ssl.keyStore.password ge=heim"), "ssl.keyStore.password=***");
         assert_eq!(without_secret("my.own.key ge=heim"), "***");
         assert_eq!(without_secret("ssl.keyStore.pass\\u0077ord=geheim"), "ssl.keyStore.password=***");

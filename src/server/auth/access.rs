@@ -1,9 +1,7 @@
-//! Who may log in, and how: from settings to names, demands and mechanisms.
+//! Builds the name mapping rules and the SASL mechanisms for client authentication from the settings.
 //!
-//! # Invariants
-//!
-//! * Rules that cannot be used, and settings that contradict the login that they require, end the start with
-//!   one sentence and its cure.
+//! Startup fails if a mapping rule is invalid, or if the settings require a kind of authentication that they
+//! also make impossible. The error message names the problem and its remedy.
 
 use std::sync::Arc;
 
@@ -21,11 +19,12 @@ use crate::limits::SKEW_WARNING_MS;
 use crate::metrics::Metrics;
 use crate::server::failure::Failure;
 
-/// The policy of names. `default_realm` is that of krb5.conf, if there is one.
+/// Builds the policy that maps authenticated names to ACL ids. `default_realm` is the default realm from
+/// krb5.conf, if there is one.
 ///
 /// # Errors
 ///
-/// A rule that cannot be used, or settings that exclude each other.
+/// Returns an error if a mapping rule is invalid or the authentication settings contradict each other.
 pub fn names(settings: &Settings, default_realm: Option<&str>) -> Result<Arc<NamePolicy>, Failure> {
     let refused = |why: String| Failure::new(ExitCode::Invocation, format!("refused: {why}"));
     let names = NamePolicy::new(&settings.auth, default_realm).map_err(|bad| refused(bad.to_string()))?;
@@ -35,11 +34,13 @@ pub fn names(settings: &Settings, default_realm: Option<&str>) -> Result<Arc<Nam
     }
 }
 
-/// What logs clients in; `None` when no login is configured. The keytab is read, no KDC is asked.
+/// Creates the SASL server that authenticates clients, or returns `None` if SASL is not configured. This
+/// reads the keytab, but does not contact the KDC.
 ///
 /// # Errors
 ///
-/// A section or keytab that cannot be used: nobody could log in.
+/// Returns an error if a JAAS section or the keytab is unusable, because no client could authenticate in that
+/// case.
 pub fn logins(
     settings: &Settings,
     names: &Arc<NamePolicy>,
@@ -55,11 +56,12 @@ pub fn logins(
     SaslServer::new(config).map(Some).map_err(refused)
 }
 
-/// The mechanisms by which clients can log in, with their threads; `None` when no login is configured.
+/// Sets up the SASL mechanisms and starts the thread pool that runs them. Returns `None` if SASL is not
+/// configured.
 ///
 /// # Errors
 ///
-/// Those of [`logins`], and a system without room for threads.
+/// Returns the errors of [`sasl_server`], or an error if the threads cannot be started.
 pub fn mechanisms(
     settings: &Settings,
     names: &Arc<NamePolicy>,
@@ -71,7 +73,7 @@ pub fn mechanisms(
     let realm = names.default_realm().unwrap_or("none");
     let others = if names.takes_other_realms() { "by full principal" } else { "refused" };
     let mapped = names.mapped_realms().join(",");
-    info!(default_realm = realm, mapped_realms = %mapped, other_realms = others, "clients can log in by SASL");
+    info!(default_realm = realm, mapped_realms = %mapped, other_realms = others, "SASL authentication is enabled for clients");
     let threads = GssThreads::start()
         .map_err(|e| Failure::new(ExitCode::Unexpected, format!("cannot start a thread: {e}")))?;
     let looking = server.clone();
@@ -85,7 +87,8 @@ pub fn mechanisms(
     }))
 }
 
-/// How far clients' clocks are off, and which keys are in use.
+/// Records the clock skew of Kerberos clients and the key versions that they use, and warns about a large
+/// skew.
 struct Clocks(Arc<Metrics>);
 
 impl Meters for Clocks {
@@ -93,7 +96,8 @@ impl Meters for Clocks {
         if self.0.logins.skew(ms) && ms.abs() >= SKEW_WARNING_MS {
             let (seconds, side) = (ms.abs() / 1000, if ms > 0 { "ahead of" } else { "behind" });
             warn!(
-                "a client's clock is {seconds} s {side} this server's; at 300 s its login is refused: set both by NTP"
+                "a client's clock is {seconds} s {side} this server's clock; Kerberos authentication \
+                 fails at a difference of 300 s: synchronize both clocks with NTP"
             );
         }
     }

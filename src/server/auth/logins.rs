@@ -1,14 +1,15 @@
-//! Logins of client connections: exchanges, the threads they run on, and what follows a refusal.
+//! Runs the SASL exchanges of client connections on a thread pool, and acts on their results.
 //!
 //! # Invariants
 //!
-//! * A token is looked at on a thread that may block, never where connections are served; when all of those
-//!   are busy and their queue is full the connection is closed, which sends a client to another server.
-//! * Tokens of an address that floods us with bad ones have a lane of their own: they take no thread from others, and
-//!   the good ones among them succeed.
-//! * Where a login is required, whoever is refused has no session and no place among the unauthenticated any more, even
-//!   while its connection lasts.
-//! * One exchange a connection; it is gone when the client is logged in, refused, or away.
+//! * Tokens are verified on pool threads, which may block, and never on a thread that serves connections. If
+//!   the pool's queue is full, the connection is closed, so that the client tries another server.
+//! * Tokens from an address with many recent failures go to a separate slow lane. They cannot take threads
+//!   away from other clients, and valid tokens from that address are still accepted.
+//! * If authentication is required, a client that fails it loses its new session and its slot in
+//!   `UnauthenticatedSessions` immediately, even if its connection stays open for a while.
+//! * A connection has at most one exchange. It is dropped when authentication succeeds or fails, or when the
+//!   connection closes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,34 +29,36 @@ use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::runtime::{CoreMessage, Queue};
 use crate::types::ConnId;
 
-/// The exchange of one connection: a token in, a step out. Blocks.
+/// The SASL exchange of one connection. Each call processes one token from the client and returns the next
+/// step. A call may block.
 pub type Exchange = Box<dyn FnMut(Option<&[u8]>) -> SaslStep + Send>;
 
-/// What is behind logins: exchanges, and threads for them.
+/// The SASL implementation and the thread pool that [`SaslAuthenticator`] uses.
 pub struct Mechanisms {
-    /// Begins an exchange.
+    /// Starts a new exchange.
     pub begin: Box<dyn Fn() -> Exchange + Send + Sync>,
-    /// Hands a job to a thread of a lane; false when there is no room.
+    /// Submits a job to the given lane of the thread pool. Returns false if that lane's queue is full.
     pub submit: Box<dyn Fn(Lane, Job) -> bool + Send + Sync>,
-    /// Which Kerberos keys there are now, for people, or why there are none; `None` without Kerberos.
+    /// Returns a readable list of the Kerberos keys that the keytab currently holds, or the reason why there
+    /// are none. Returns `None` if Kerberos is not configured.
     pub look: Box<dyn Fn() -> Option<Result<String, String>> + Send + Sync>,
 }
 
-/// A token and where its answer goes.
+/// A SASL token from a client, together with everything that is needed to reply to it.
 pub struct Token {
-    /// The node.
+    /// The state that the node shares with connections.
     pub shared: Arc<Shared>,
-    /// The way to the core.
+    /// The inbox of the core loop.
     pub core: Arc<Queue<CoreMessage>>,
-    /// The connection, which is held until the step is finished.
+    /// The client's connection. No further frames are read from it until this token has been processed.
     pub conn: Arc<Conn>,
-    /// Xid of the request.
+    /// The xid of the request.
     pub xid: i32,
-    /// The token; a null buffer is none.
+    /// The token, or `None` if the client sent a null buffer.
     pub bytes: Option<Vec<u8>>,
 }
 
-/// Logins of all connections.
+/// Manages the SASL exchanges of all client connections.
 pub struct Logins {
     mechanisms: Mechanisms,
     exchanges: Mutex<HashMap<ConnId, Arc<Mutex<Exchange>>>>,
@@ -65,7 +68,8 @@ pub struct Logins {
 }
 
 impl Logins {
-    /// Nobody is logging in yet. Must be called within the runtime of connections.
+    /// Creates an authenticator with no exchanges in progress. This must be called within the runtime that
+    /// serves connections.
     pub fn new(mechanisms: Mechanisms, unauthenticated: Option<Arc<UnauthenticatedSessions>>) -> Logins {
         Logins {
             mechanisms,
@@ -76,7 +80,8 @@ impl Logins {
         }
     }
 
-    /// Takes a token. The answer follows on another thread, or at once where nothing has to be computed.
+    /// Processes a token. The reply is normally queued later by a pool thread. If the token is rejected
+    /// without being verified, the result is applied before this returns.
     pub fn take(self: &Arc<Self>, token: Token) {
         if let Some(refusal) = sasl_token_refusal(&token.conn, token.bytes.as_deref()) {
             return self.finish(&token, SaslStep::Refused(refusal));
@@ -90,6 +95,8 @@ impl Logins {
             let begin = || Arc::new(Mutex::new((self.mechanisms.begin)()));
             Arc::clone(exchanges.entry(token.conn.id).or_insert_with(begin))
         };
+        // The job takes ownership of `token`. Keep copies of what is needed to close the connection if the
+        // job cannot be submitted.
         let (me, conn) = (Arc::clone(self), Arc::clone(&token.conn));
         let (shared, core, xid) = (Arc::clone(&token.shared), Arc::clone(&token.core), token.xid);
         let job = Box::new(move || {
@@ -103,6 +110,8 @@ impl Logins {
         }
     }
 
+    /// Applies the result of one step to the connection. If the exchange is over, also updates the penalties
+    /// and the slots, and drops the exchange.
     fn finish(&self, token: &Token, step: SaslStep) {
         let conn = &token.conn;
         let ended = finish_sasl(&token.shared, conn, token.xid, step);
@@ -118,10 +127,12 @@ impl Logins {
                 self.penalise(conn);
                 self.close_later(Arc::clone(conn));
             }
+            // The failure was not the client's fault, so its address is not penalized.
             SaslEnd::Broken(_) => {}
         }
         if conn.is_turned_away() {
-            // Its session ends now, and its place is free; the connection may stay until the client has read why.
+            // End the session and free its slot now. The connection may stay open until the client has read
+            // the error.
             token.core.push(CoreMessage::Input(Input::Gone { conn: Arc::clone(conn) }));
             self.unauthenticated.iter().for_each(|unauthenticated| unauthenticated.gone(conn, clock::mono()));
         }
@@ -132,6 +143,8 @@ impl Logins {
         self.penalties.refused(conn.peer.ip(), clock::mono());
     }
 
+    /// Closes a refused connection after a delay. A client that believes it has authenticated reconnects
+    /// immediately, so the delay keeps it from retrying in a tight loop.
     fn close_later(&self, conn: Arc<Conn>) {
         self.runtime.spawn(async move {
             tokio::time::sleep(Duration::from_millis(LATE_REFUSAL_MS)).await;
@@ -140,12 +153,12 @@ impl Logins {
         });
     }
 
-    /// Looks at the keytab.
+    /// Rereads the keytab and describes its keys. See [`Mechanisms::describe_keytab`].
     pub fn look(&self) -> Option<Result<String, String>> {
         (self.mechanisms.look)()
     }
 
-    /// The connection is gone.
+    /// Drops the exchange of a connection that has closed.
     pub fn gone(&self, conn: &Conn) {
         self.exchanges.lock().remove(&conn.id);
     }

@@ -1,4 +1,5 @@
-//! Logins of clients: who may log in and how, what a refusal costs, and what a session without a login may do.
+//! Authentication of clients: setting up the SASL mechanisms, running SASL exchanges, throttling addresses
+//! with many failed attempts, and limiting sessions that have not authenticated yet.
 
 pub mod access;
 pub mod logins;

@@ -1,11 +1,11 @@
-//! Addresses whose logins are refused again and again.
+//! Tracks the addresses whose authentication attempts fail repeatedly.
 //!
-//! # Invariants
+//! Each address has a leaky bucket. Every failure adds one to it, and it drains by [`REFUSALS_FORGIVEN`] per
+//! second. While the level is at least [`REFUSALS_IN_A_ROW`], tokens from that address are processed in the
+//! slow lane of the thread pool. This bounds the cost of a flood of failing attempts, while valid credentials
+//! from the same address are still accepted.
 //!
-//! * An address that was refused [`REFUSALS_IN_A_ROW`] times, less those that are forgiven every second, has its
-//!   tokens looked at in the slow lane until some are forgiven: what a flood of bad logins costs is bounded, and a
-//!   good login from the same address still succeeds.
-//! * The table is bounded by [`REFUSAL_SOURCES`]; who is forgotten starts anew.
+//! The table holds at most [`REFUSAL_SOURCES`] addresses. An address that is evicted starts again from zero.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::limits::{REFUSAL_SOURCES, REFUSALS_FORGIVEN, REFUSALS_IN_A_ROW};
 use crate::types::Instant;
 
-/// Refusals of one address that are not forgiven yet, and when that was so.
+/// The leaky bucket of one address. `refusals` was its level at the time `at`.
 #[derive(Debug, Clone, Copy)]
 struct Account {
     refusals: f64,
@@ -28,32 +28,34 @@ impl Account {
     }
 }
 
-/// Refusals by address.
+/// The recent authentication failures of each address.
 #[derive(Debug, Default)]
 pub struct Penalties {
     accounts: Mutex<HashMap<IpAddr, Account>>,
 }
 
 impl Penalties {
-    /// A login from `source` was refused.
+    /// Records a failed authentication attempt from `source`.
     pub fn refused(&self, source: IpAddr, now: Instant) {
         let mut accounts = self.accounts.lock();
         if accounts.len() >= REFUSAL_SOURCES && !accounts.contains_key(&source) {
             forget(&mut accounts, now);
         }
         let account = accounts.entry(source).or_insert(Account { refusals: 0.0, at: now });
-        // A little above the bound, so that a steady flood does not slip through at its edge.
+        // Cap the level one second's worth above the threshold. With a cap at the threshold itself, a steady
+        // flood would drain below it between two attempts and return to the normal lane.
         let refusals = (account.level(now) + 1.0).min(REFUSALS_IN_A_ROW + REFUSALS_FORGIVEN);
         *account = Account { refusals, at: now };
     }
 
-    /// Is `source` to wait in the slow lane?
+    /// Returns whether tokens from `source` have to use the slow lane.
     pub fn is_flooding(&self, source: IpAddr, now: Instant) -> bool {
         self.accounts.lock().get(&source).is_some_and(|account| account.level(now) >= REFUSALS_IN_A_ROW)
     }
 }
 
-/// Makes room: those who are forgiven, else the half with the fewest refusals.
+/// Makes room in the table by removing all empty buckets. If the table is still full, also removes the half
+/// of the addresses with the fewest failures.
 fn forget(accounts: &mut HashMap<IpAddr, Account>, now: Instant) {
     accounts.retain(|_, account| account.level(now) > 0.0);
     if accounts.len() < REFUSAL_SOURCES {

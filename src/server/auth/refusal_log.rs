@@ -1,9 +1,12 @@
-//! Which refused logins get a line in the log: the same refusal of the same peer once a second.
+//! Rate-limits the log lines about failed authentication. Each combination of peer address and reason is
+//! logged at most once per second.
 //!
 //! # Invariants
 //!
-//! * A line says how many were kept back since the one before it: no refusal is lost from the counts.
-//! * The table is bounded by [`REFUSAL_SOURCES`]; whoever is forgotten is logged anew.
+//! * Each line reports how many failures were suppressed before it, so the log still accounts for every
+//!   failure.
+//! * The table holds at most [`REFUSAL_SOURCES`] entries. It is cleared when it is full, after which the next
+//!   failure of any peer is logged again.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -15,23 +18,25 @@ use crate::limits::{REFUSAL_LINE_MS, REFUSAL_SOURCES};
 use crate::server::telemetry::log_limit::LogLimit;
 use crate::types::Instant;
 
-/// The last line of one refusal of one peer.
+/// The time of the last log line for one peer and reason, and the number of failures that were suppressed
+/// since then.
 #[derive(Debug, Clone, Copy)]
 struct Line {
     at: Instant,
     suppressed: u64,
 }
 
-/// Decides which refusals are logged.
+/// Decides which authentication failures are logged.
 #[derive(Default)]
 pub struct RefusalLog {
     lines: Mutex<HashMap<(IpAddr, Reason), Line>>,
-    /// All peers together.
+    /// The limit on the lines of all peers combined.
     all: LogLimit,
 }
 
 impl RefusalLog {
-    /// How many were kept back since the last line; `None` when this one is, too.
+    /// Registers a failure and decides whether to log it. Returns the number of suppressed failures to report
+    /// in the line, or `None` if this failure is suppressed as well.
     pub fn passes(&self, peer: IpAddr, reason: Reason, now: Instant) -> Option<u64> {
         let mut lines = self.lines.lock();
         let mut suppressed = 0;
@@ -44,6 +49,7 @@ impl RefusalLog {
         }
         let others = self.all.passes(now)?;
         if lines.len() >= REFUSAL_SOURCES {
+            // Report the counts of the discarded entries in this line, so that they are not lost.
             suppressed += lines.values().map(|line| line.suppressed).sum::<u64>();
             lines.clear();
         }

@@ -1,13 +1,18 @@
-//! Sessions without a login, where one is required: how many, from where, how long, how much.
+//! Limits the sessions that have not authenticated yet, on a server that requires authentication.
+//!
+//! ZooKeeper's protocol creates the session before the client authenticates, so such sessions cannot be
+//! avoided. The `sessionsWithoutLogin.*` settings limit their total number, their number per address, the
+//! time they have to authenticate, and the bytes they may send. Each of these sessions occupies one *slot*.
 //!
 //! # Invariants
 //!
-//! * A session of somebody unknown takes a place before its connect request reaches the core, and keeps it
-//!   until it logs in or has ended: never more sessions of unauthenticated are replicated than there are places.
-//! * A session whose connection went before it logged in keeps its place for its time-out, because it lives
-//!   as long; a connection that renews it takes a place of its own. A session that ends because its login was
-//!   refused gives its place back then.
-//! * Counts by address are those of the places, exactly.
+//! * An unauthenticated client takes a slot before its connect request reaches the core, and keeps the slot
+//!   until it authenticates or its session ends. The number of replicated unauthenticated sessions therefore
+//!   never exceeds the number of slots.
+//! * If the connection closes before the client has authenticated, the session lives on until it times out,
+//!   and keeps its slot for that long. A connection that resumes the session takes a slot of its own.
+//! * A session that is closed because authentication failed releases its slot immediately.
+//! * The count for each address always equals the number of slots that the address holds.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
@@ -23,7 +28,7 @@ use crate::net::registry::portion;
 use crate::replica::Conn;
 use crate::types::{ConnId, Instant};
 
-/// The bounds, by key.
+/// The values of the `sessionsWithoutLogin.*` settings.
 #[derive(Debug, Clone, Copy)]
 struct Caps {
     per_source: u32,
@@ -32,7 +37,7 @@ struct Caps {
     bytes: u64,
 }
 
-/// Those who have not logged in.
+/// Tracks the sessions that have not authenticated yet.
 pub struct UnauthenticatedSessions {
     caps: Caps,
     state: Mutex<State>,
@@ -40,15 +45,17 @@ pub struct UnauthenticatedSessions {
 
 #[derive(Default)]
 struct State {
-    /// Places of connections, and the bytes that came on them.
+    /// The slots of open connections.
     places: HashMap<ConnId, Place>,
     per_source: HashMap<IpAddr, u32>,
-    /// Places of sessions whose connections are gone, by the end of the session.
+    /// The slots of sessions whose connection has closed, sorted by the time at which the session expires.
     left: VecDeque<(Instant, IpAddr)>,
-    /// Connections in the order in which they were accepted, and until when each has to log in.
+    /// The authentication deadline of each connection. All connections get the same time, so the order of
+    /// acceptance is also the order of the deadlines.
     deadlines: VecDeque<(Instant, Weak<Conn>)>,
 }
 
+/// The slot of one connection: its source address, and the number of bytes that it has sent so far.
 struct Place {
     source: IpAddr,
     bytes: u64,
@@ -59,6 +66,7 @@ impl State {
         self.places.len() + self.left.len()
     }
 
+    /// Decrements the number of slots that `source` holds.
     fn give_back(&mut self, source: IpAddr) {
         if let Some(count) = self.per_source.get_mut(&source) {
             *count = count.saturating_sub(1);
@@ -70,7 +78,7 @@ impl State {
 }
 
 impl UnauthenticatedSessions {
-    /// Nobody, with the bounds of the settings.
+    /// Creates an empty table with the limits from the settings.
     pub fn new(auth: &Auth) -> UnauthenticatedSessions {
         let caps = Caps {
             per_source: auth.without_login_per_source,
@@ -81,16 +89,17 @@ impl UnauthenticatedSessions {
         UnauthenticatedSessions { caps, state: Mutex::default() }
     }
 
-    /// A connection was accepted: its time begins.
+    /// Starts the authentication timeout of a newly accepted connection.
     pub fn accepted(&self, conn: &Arc<Conn>, now: Instant) {
         self.state.lock().deadlines.push_back((now + self.caps.time, Arc::downgrade(conn)));
     }
 
-    /// A connect request takes a place.
+    /// Takes a slot for a connect request of `bytes` bytes.
     ///
     /// # Errors
     ///
-    /// AUTH_CAP when there is none.
+    /// Returns an `AUTH_CAP` refusal if the total limit or the limit for the client's address has been
+    /// reached.
     pub fn enter(&self, conn: &Conn, bytes: usize) -> Result<(), Refusal> {
         let mut state = self.state.lock();
         let source = conn.peer.ip();
@@ -108,11 +117,11 @@ impl UnauthenticatedSessions {
         Ok(())
     }
 
-    /// A frame came from somebody who has not logged in.
+    /// Charges a frame from an unauthenticated client to its byte budget.
     ///
     /// # Errors
     ///
-    /// AUTH_BUDGET when it was too much by now.
+    /// Returns an `AUTH_BUDGET` refusal if the connection has now exceeded the budget.
     pub fn received(&self, conn: &Conn, bytes: usize) -> Result<(), Refusal> {
         let mut state = self.state.lock();
         let Some(place) = state.places.get_mut(&conn.id) else { return Ok(()) };
@@ -124,20 +133,21 @@ impl UnauthenticatedSessions {
         Ok(())
     }
 
-    /// May a frame of this length follow? Asked before its body arrives.
+    /// Returns whether a frame of this length fits in the connection's byte budget. This is checked before
+    /// the body of the frame is read.
     pub fn has_room(&self, conn: &Conn, length: usize) -> bool {
         let taken = self.state.lock().places.get(&conn.id).map_or(0, |place| place.bytes);
         taken.saturating_add(length as u64) <= self.caps.bytes
     }
 
-    /// The refusal of a frame for which there is no room.
+    /// Returns the refusal for a frame that does not fit in the byte budget.
     pub fn too_much(&self, length: usize) -> Refusal {
         let detail =
             format!("a frame of {length} bytes; sessionsWithoutLogin.maxBytes is {}", self.caps.bytes);
         Refusal::new(Reason::AuthBudget, detail)
     }
 
-    /// It has logged in: its place is free.
+    /// Releases the slot of a connection that has authenticated.
     pub fn proven(&self, conn: &Conn) {
         let mut state = self.state.lock();
         if let Some(place) = state.places.remove(&conn.id) {
@@ -145,7 +155,8 @@ impl UnauthenticatedSessions {
         }
     }
 
-    /// Its connection is gone. The session, if it has one, lives on for its time-out.
+    /// Handles the end of a connection. If it leaves a live session behind, the slot stays occupied until
+    /// that session times out. Otherwise the slot is released now.
     pub fn gone(&self, conn: &Conn, now: Instant) {
         let mut state = self.state.lock();
         let Some(place) = state.places.remove(&conn.id) else { return };
@@ -159,7 +170,11 @@ impl UnauthenticatedSessions {
         }
     }
 
-    /// Connections whose time is over, a [`portion`] of them; sessions that have ended give their places back.
+    /// Removes and returns one batch of the connections whose deadline has passed, and releases the slots of
+    /// sessions that have timed out. [`portion`] determines the size of the batch.
+    ///
+    /// The batch includes connections that authenticated in time, so the caller has to check each one before
+    /// closing it.
     pub fn overdue(&self, now: Instant) -> Vec<Arc<Conn>> {
         let mut state = self.state.lock();
         let ended = state.left.partition_point(|(ends, _)| *ends <= now);
@@ -173,12 +188,12 @@ impl UnauthenticatedSessions {
         due
     }
 
-    /// Sessions without a login.
+    /// Returns the number of occupied slots.
     pub fn count(&self) -> usize {
         self.state.lock().len()
     }
 
-    /// The refusal of a connection that did not log in in time.
+    /// Returns the refusal for a connection that did not authenticate in time.
     pub fn too_late(&self) -> Refusal {
         let detail = format!("sessionsWithoutLogin.timeoutMs is {}", self.caps.time.as_millis());
         Refusal::new(Reason::AuthTimeout, detail)
@@ -224,7 +239,7 @@ mod tests {
         assert!(unauthenticated.enter(&all[0], 44).is_ok() && unauthenticated.enter(&all[1], 44).is_ok());
         assert_eq!(unauthenticated.enter(&all[2], 44).unwrap_err().reason, Reason::AuthCap);
         assert!(unauthenticated.enter(&all[3], 44).is_ok());
-        assert!(unauthenticated.enter(&all[4], 44).is_err(), "three in all");
+        assert!(unauthenticated.enter(&all[4], 44).is_err(), "the total limit is three");
         unauthenticated.proven(&all[0]);
         unauthenticated.proven(&all[0]);
         assert_eq!(unauthenticated.count(), 2);
@@ -252,8 +267,8 @@ mod tests {
         crowd.iter().for_each(|conn| unauthenticated.accepted(conn, at(200)));
         let kept: Vec<_> = crowd.into_iter().skip(15).collect();
         let portions: Vec<_> = (0..8).map(|_| unauthenticated.overdue(at(300)).len()).collect();
-        assert_eq!(portions, [2, 2, 2, 2, 2, 2, 2, 1], "a few at a time, not counting who is gone");
+        assert_eq!(portions, [2, 2, 2, 2, 2, 2, 2, 1], "batches are small, and dropped connections do not count");
         kept.iter().for_each(|conn| unauthenticated.accepted(conn, at(200)));
-        assert_eq!(unauthenticated.overdue(at(4300)).len(), 6, "the later, the more");
+        assert_eq!(unauthenticated.overdue(at(4300)).len(), 6, "the batch grows with the delay");
     }
 }

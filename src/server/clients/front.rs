@@ -1,11 +1,14 @@
-//! What stands between client connections and the core: what is served, and to whom. The service
-//! itself is [`service`].
+//! The layer between the client connections and the core.
+//!
+//! [`Front`] tracks whether the server is currently serving, and holds the state that all connections share.
+//! The `service` submodule handles the frames of a connection, and `turns` applies the per-client limits.
 //!
 //! # Invariants
 //!
-//! * Before the core serves, and after it stopped, connect requests are turned away and
-//!   four-letter words say so; nothing waits for the core to appear.
-//! * When service ends, connections are closed, except for those that a member holds through an election.
+//! * Before the core has started and after it has stopped, connect requests are rejected and four-letter
+//!   words report that the server is not serving. No request waits for the core to start.
+//! * When the server stops serving, it closes all connections, except those that a member holds open during
+//!   an election.
 
 mod service;
 mod turns;
@@ -41,67 +44,72 @@ use crate::server::telemetry::ended_sessions::EndedSessions;
 use crate::server::telemetry::status::Facts;
 use crate::tls::ServerTls;
 
-/// What is there once the server serves.
+/// The handles that become available once recovery is complete and the core is running.
 pub struct Serving {
     /// The state that connections read.
     pub shared: Arc<Shared>,
-    /// The way to the core.
+    /// The inbox of the core loop.
     pub core: Arc<Queue<CoreMessage>>,
-    /// The way of a single request, where there is a shorter one.
+    /// A fast path for a single message, if available. It may run the core loop on the calling thread.
     pub short: Option<Arc<dyn Submit>>,
-    /// Where snapshots are asked for, and taken in.
+    /// The service that takes and restores snapshots.
     pub snapshots: Arc<dyn SnapshotService>,
-    /// What a member of an ensemble shows; a standalone server has none.
+    /// The status of this ensemble member, or `None` on a standalone server.
     pub ensemble: Option<Arc<EnsembleStatus>>,
 }
 
-/// The service behind the client listeners.
+/// The service that handles the connections of both client ports. The admin server and the telemetry also
+/// reach the running server through it.
 pub struct Front {
     serving: OnceLock<Serving>,
     stopped: AtomicBool,
-    /// The server is about to stop: it serves the connections that it has, and refuses new sessions.
+    /// Set when the server is about to stop. It then keeps serving existing connections, but refuses new
+    /// ones.
     draining: AtomicBool,
-    /// The audit log cannot be written, and there is no service without.
+    /// Set while service is suspended because the audit log is required and cannot be written.
     suspended: AtomicBool,
-    /// The database is being replaced.
+    /// Set while the database is being replaced by a restored snapshot.
     restoring: AtomicBool,
     audit: Option<Audit>,
-    /// Replies wait for their audit records.
+    /// Holds back replies until their audit records have been written. This is present only if auditing is
+    /// required.
     hold: Option<Arc<Hold>>,
     words: FourLetterWords,
     throttle: Option<Mutex<BlueThrottle>>,
     large: Option<Arc<LargeBudget>>,
-    /// Ports beside the client port that have certificates of their own.
+    /// The certificate expiry of each port, other than the client ports, that has its own certificate.
     certificates: Mutex<Vec<(&'static str, NotAfter)>>,
-    /// HTTP ports with keys of their own.
+    /// The HTTP ports that use TLS, each with its TLS configuration.
     keyed: Mutex<Vec<(&'static str, Arc<ServerTls>)>>,
-    /// Sessions without a login, where one is required.
+    /// The sessions that have not authenticated yet. This is present only if authentication is required.
     unauthenticated: Option<Arc<UnauthenticatedSessions>>,
     logins: Option<Arc<Logins>>,
     outstanding_limit: AtomicUsize,
-    /// What clients may use.
+    /// The per-client limits (`limit.<name>.*`).
     pub fair_share: FairShare,
     local_sessions: bool,
-    /// Where a reconfiguration wants the plain client port.
+    /// The address that the latest reconfiguration assigned to the plaintext client port.
     moves: watch::Sender<Option<ClientAddress>>,
-    /// Counters of the whole server.
+    /// The metrics of the whole server.
     pub metrics: Arc<Metrics>,
-    /// Facts for four-letter words that do not change.
+    /// Mostly static information about the server, which the four-letter words report.
     pub facts: Facts,
-    /// Connections of the plain port.
+    /// The connections of the plaintext port.
     pub plain: Arc<Registry<Conn>>,
-    /// Connections of the TLS port.
+    /// The connections of the TLS port.
     pub secure: Arc<Registry<Conn>>,
-    /// TLS of the client ports.
+    /// The TLS configuration of the client ports.
     pub tls: SecureClients,
-    /// Signs of life for the service manager.
+    /// Sends keep-alive notifications to the service manager's watchdog.
     pub watchdog: Watchdog,
-    /// Questions between the consoles of the members.
+    /// Sends and answers the inquiries that the consoles of the members exchange.
     pub inquiries: Arc<Inquiries>,
+    /// The recently ended sessions, for the console.
     pub ended_sessions: Arc<EndedSessions>,
 }
 
-/// Tells the last second of a certificate's validity, Unix time, if there is one.
+/// A function that returns the expiry of a certificate as Unix time in seconds, or `None` if there is no
+/// certificate.
 type NotAfter = Box<dyn Fn() -> Option<i64> + Send>;
 
 impl Wake for TaskWaker {
@@ -115,7 +123,7 @@ impl Wake for TaskWaker {
 }
 
 impl Front {
-    /// A front that does not serve yet.
+    /// Creates a front that rejects clients until [`Front::start_serving`] is called.
     pub fn new(settings: &Settings, metrics: Arc<Metrics>, facts: Facts, tls: SecureClients) -> Front {
         let client = &settings.client;
         let registry =
@@ -157,20 +165,21 @@ impl Front {
         }
     }
 
-    /// Clients can log in by SASL. Called within the runtime of connections.
+    /// Enables SASL authentication. This must be called within the runtime that serves connections.
     pub fn log_in_by(mut self, mechanisms: Mechanisms) -> Front {
         self.logins = Some(Arc::new(Logins::new(mechanisms, self.unauthenticated.clone())));
         self
     }
 
-    /// What happens outside of the node is audited, too; with `hold` replies wait for their records.
+    /// Enables auditing of the events that happen outside the node, such as TLS handshakes and admin
+    /// commands. If `hold` is given, replies are held back until their audit records have been written.
     pub fn audited(mut self, audit: Audit, hold: Option<Arc<Hold>>) -> Front {
         (self.audit, self.hold) = (Some(audit), hold);
         self
     }
 
-    /// Takes over what can change while the server runs: the words that answer, the most connections, how
-    /// many requests may be under way, and the limits of clients.
+    /// Applies the settings that can change at runtime: the whitelist of four-letter words, the connection
+    /// limits, the limit on outstanding requests, and the per-client limits.
     pub fn adopt(&self, settings: &Settings) {
         let client = &settings.client;
         self.words.allow(Whitelist::new(&settings.fourlw, settings.session.readonlymode_enabled));
@@ -185,48 +194,52 @@ impl Front {
         }
     }
 
-    /// A reconfiguration gives this server another client address.
+    /// Moves the plaintext client port to the address that a reconfiguration has assigned to this server.
     pub fn move_client_port(&self, to: &ClientAddress) {
         self.moves.send_replace(Some(to.clone()));
     }
 
-    /// Where reconfigurations want the client port, each once.
+    /// Returns a receiver that is notified of each call of [`Front::move_client_port`].
     pub fn moves(&self) -> watch::Receiver<Option<ClientAddress>> {
         self.moves.subscribe()
     }
 
-    /// From now on requests are served; by a member of an ensemble when its role says so.
+    /// Connects the front to the running core. A standalone server serves clients from now on, and an
+    /// ensemble member does so whenever its role allows it.
     pub fn serve(&self, serving: Serving) {
         let first = self.serving.set(serving);
-        debug_assert!(first.is_ok(), "a server begins to serve once");
+        debug_assert!(first.is_ok(), "a server starts serving only once");
     }
 
-    /// What a member of an ensemble shows.
+    /// Returns the status of this ensemble member, or `None` on a standalone server or before the core has
+    /// started.
     pub fn ensemble_status(&self) -> Option<&Arc<EnsembleStatus>> {
         self.serving.get()?.ensemble.as_ref()
     }
 
-    /// The four-letter words, whose trace mask and limiter admin commands share.
+    /// Returns the handler of the four-letter words. The admin commands share its trace mask and rate
+    /// limiter.
     pub fn words(&self) -> &FourLetterWords {
         &self.words
     }
 
-    /// Is nothing served any more?
+    /// Returns whether the server has stopped serving permanently.
     pub fn is_stopped(&self) -> bool {
         self.stopped.load(Ordering::Acquire)
     }
 
-    /// Where snapshots are asked for, and taken in.
+    /// Returns the service that takes and restores snapshots, or `None` before the core has started.
     pub fn snapshots(&self) -> Option<&Arc<dyn SnapshotService>> {
         self.serving.get().map(|serving| &serving.snapshots)
     }
 
-    /// From now on nothing is served any more.
+    /// Stops serving permanently.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
     }
 
-    /// From now on connect requests are refused, and the server reports that it is not ready.
+    /// Starts refusing connect requests and reporting that the server is not ready. Existing connections are
+    /// still served.
     pub fn begin_draining(&self) {
         self.draining.store(true, Ordering::Release);
     }
@@ -235,28 +248,30 @@ impl Front {
         self.draining.load(Ordering::Acquire)
     }
 
-    /// The audit log, where there is one.
+    /// Returns the audit log, if auditing is enabled.
     pub fn audit(&self) -> Option<&Audit> {
         self.audit.as_ref()
     }
 
-    /// Nothing is served until further notice: connections end, sessions stand still.
+    /// Closes all connections and stops serving until [`Front::resume`] is called. This does not close the
+    /// sessions.
     pub fn suspend(&self) {
         self.suspended.store(true, Ordering::Release);
         self.kill_all(Kill::NotServing);
     }
 
-    /// Everything is served again.
+    /// Resumes serving after [`Front::suspend`].
     pub fn resume(&self) {
         self.suspended.store(false, Ordering::Release);
     }
 
-    /// Is nothing served, until further notice?
+    /// Returns whether serving is suspended.
     pub fn is_suspended(&self) -> bool {
         self.suspended.load(Ordering::Acquire)
     }
 
-    /// The database is being replaced, or is so no longer: connections end, and nobody is served meanwhile.
+    /// Marks the start or the end of a database restore. At the start all connections are closed, and no
+    /// client is served until the end.
     pub fn restores(&self, restores: bool) {
         self.restoring.store(restores, Ordering::Release);
         if restores {
@@ -264,80 +279,89 @@ impl Front {
         }
     }
 
-    /// What serves, if anything does.
+    /// Returns the handles to the core if the server is currently serving clients.
     pub fn serving(&self) -> Option<&Serving> {
         let may = !self.is_suspended() && !self.restoring.load(Ordering::Acquire);
         self.present().filter(|_| may && self.has_role())
     }
 
-    /// What takes the frames of a connection. One with a session is read in every role and between roles, because the
-    /// node either holds it through the election or has closed it.
+    /// Returns the handles to the core if frames from `conn` can currently be processed.
+    ///
+    /// Unlike [`Front::serving`], this does not require a role if the connection has a session. During an
+    /// election the node has either kept such a connection open on purpose or closed it already.
     #[inline]
     fn serving_for(&self, conn: &Conn) -> Option<&Serving> {
         let is_available = !self.is_suspended() && !self.restoring.load(Ordering::Acquire);
         self.present().filter(|_| is_available && (self.has_role() || conn.phase() == Phase::Established))
     }
 
-    /// Does the role of this server let it serve clients?
+    /// Returns whether this server's role allows it to serve clients. This is always true for a standalone
+    /// server.
     #[inline]
     pub fn has_role(&self) -> bool {
         self.ensemble_status().is_none_or(|ensemble_status| ensemble_status.serves())
     }
 
-    /// The way to the core, whether clients are served or not.
+    /// Returns the inbox of the core loop while the core is running, even if clients are not being served.
     pub fn core(&self) -> Option<&Queue<CoreMessage>> {
         self.present().map(|serving| &*serving.core)
     }
 
-    /// The state that connections read, whether clients are served or not.
+    /// Returns the state that connections read while the core is running, even if clients are not being
+    /// served.
     pub fn shared(&self) -> Option<&Arc<Shared>> {
         self.present().map(|serving| &serving.shared)
     }
 
-    /// Logins by SASL, where there are any.
+    /// Returns the SASL authenticator, if SASL is configured.
     pub fn logins(&self) -> Option<&Arc<Logins>> {
         self.logins.as_ref()
     }
 
-    /// What serves, or will again: it is told of what was begun.
+    /// Returns the handles to the core from its start until its stop, even while clients are temporarily not
+    /// served. The core still has to receive requests that were already accepted, and to learn of closed
+    /// connections.
     fn present(&self) -> Option<&Serving> {
         self.serving.get().filter(|_| !self.stopped.load(Ordering::Acquire))
     }
 
-    /// Open client connections.
+    /// Returns the number of open client connections.
     pub fn connections(&self) -> usize {
         self.plain.len() + self.secure.len()
     }
 
-    /// Ends all connections.
+    /// Closes all client connections.
     pub fn kill_all(&self, why: Kill) {
         self.plain.kill_all(why);
         self.secure.kill_all(why);
     }
 
-    /// The budget of large requests, where there is one.
+    /// Returns the memory budget for large requests, if one is configured.
     pub fn large(&self) -> Option<&Arc<LargeBudget>> {
         self.large.as_ref()
     }
 
-    /// A port has a certificate of its own, whose end this tells.
+    /// Registers the certificate of a port, so that its expiry is reported. `not_after` returns the expiry of
+    /// the certificate that is currently in use.
     pub fn has_certificate(&self, port: &'static str, not_after: impl Fn() -> Option<i64> + Send + 'static) {
         self.certificates.lock().push((port, Box::new(not_after)));
     }
 
-    /// An HTTP port speaks TLS by these keys: they are looked at with all others, and so is their certificate's end.
+    /// Registers the TLS configuration of an HTTP port, so that its keys are reloaded on SIGHUP and the
+    /// expiry of its certificate is reported.
     pub fn has_keys(&self, port: &'static str, tls: &Arc<ServerTls>) {
         self.keyed.lock().push((port, Arc::clone(tls)));
         let ends = Arc::clone(tls);
         self.has_certificate(port, move || ends.own_not_after());
     }
 
-    /// HTTP ports with keys of their own.
+    /// Returns the HTTP ports that use TLS, each with its TLS configuration.
     pub fn keyed(&self) -> Vec<(&'static str, Arc<ServerTls>)> {
         self.keyed.lock().clone()
     }
 
-    /// The last second of validity of every port's certificate, Unix time.
+    /// Returns the name of each port that has a certificate, and that certificate's expiry as Unix time in
+    /// seconds.
     pub fn certificates(&self) -> Vec<(&'static str, i64)> {
         let client = self.tls.own_not_after().map(|end| (tls::CLIENT, end));
         let others = self.certificates.lock();
@@ -345,23 +369,26 @@ impl Front {
         client.into_iter().chain(others).collect()
     }
 
-    /// The chance of an early refusal by the connection throttle.
+    /// Returns the probability with which the connection throttle currently drops a connect request early.
     pub fn drop_chance(&self) -> f64 {
         self.throttle.as_ref().map_or(0.0, |t| t.lock().drop_chance())
     }
 
-    /// The connections of the port that `conn` came in by.
+    /// Returns the connection registry of the port that accepted `conn`.
     pub fn registry_of(&self, conn: &Conn) -> &Arc<Registry<Conn>> {
         if conn.secure { &self.secure } else { &self.plain }
     }
 
-    /// Closes connections that have not logged in in time; told when to look again.
+    /// Periodically closes the connections that have not authenticated in time. This runs until its task is
+    /// aborted, and returns at once if authentication is not required.
     pub async fn close_unauthenticated(self: Arc<Self>) {
         let Some(unauthenticated) = self.unauthenticated.clone() else { return };
         let mut pause = WITHOUT_LOGIN_SWEEP_MS;
         loop {
             tokio::time::sleep(Duration::from_millis(pause)).await;
             let due = unauthenticated.overdue(clock::mono());
+            // Overdue connections are closed in small batches, so that other clients' requests never queue
+            // behind thousands of closes. After a non-empty batch there may be more, so check again soon.
             pause = if due.is_empty() { WITHOUT_LOGIN_SWEEP_MS } else { CLOSED_APART_MS };
             if let Some(serving) = self.present() {
                 for conn in due.into_iter().filter(|conn| !is_proven(&serving.shared, conn)) {
@@ -375,8 +402,8 @@ impl Front {
     }
 }
 
-/// `globalOutstandingLimit`, of which each member of an ensemble takes its share
-/// (`getGlobalOutstandingLimit` of leaders and followers).
+/// Returns this server's share of `globalOutstandingLimit`. In an ensemble the limit is divided by the number
+/// of followers, as in `getGlobalOutstandingLimit` of ZooKeeper's leader and follower.
 fn outstanding_limit(settings: &Settings) -> usize {
     let limit = settings.throttle.global_outstanding_limit as usize;
     match settings.quorum.ensemble.voters() {

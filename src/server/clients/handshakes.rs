@@ -1,9 +1,10 @@
-//! What became of a client's TLS handshake: identities of its certificate, or a refusal.
+//! Handles the result of a client's TLS handshake.
 //!
 //! # Invariants
 //!
-//! * A connection has the identities of its certificate before its connect request.
-//! * Refusals are logged a few times a second, with code, cause and cure; what the peer sent is escaped.
+//! * A connection receives the identities of its certificate before its connect request is processed.
+//! * Failed handshakes are logged at most a few times per second, with a reason code, the cause and a remedy.
+//!   Any text that came from the peer is escaped.
 
 use tracing::warn;
 
@@ -15,7 +16,8 @@ use crate::net::Peer;
 use crate::replica::Conn;
 use crate::tls::X509Identity;
 
-/// A handshake is done: the connection gets what its certificate proves.
+/// Handles a successful handshake: marks the connection as encrypted, and adds the identities of the client's
+/// certificate if it presented one.
 pub fn secured(front: &Front, conn: &Conn, identity: Option<&X509Identity>) {
     conn.set_encrypted();
     if let Some(identity) = identity {
@@ -26,13 +28,14 @@ pub fn secured(front: &Front, conn: &Conn, identity: Option<&X509Identity>) {
     }
 }
 
-/// A handshake was refused: counted, and told to the operator.
+/// Handles a failed handshake: audits it, counts it in the metrics, and logs it if the rate limit allows.
 pub fn refused(front: &Front, peer: Peer, refusal: &Refusal) {
     let metrics = &front.metrics;
     if let Some(audit) = front.audit() {
         audit.refused_at(peer.ip, "tls", refusal);
     }
     metrics.tls.refused(refusal.reason);
+    // A handshake that was refused because too many were in progress is not an authentication failure.
     if refusal.reason == Reason::TlsBusy {
         metrics.tls_handshake_exceeded.inc();
     } else {

@@ -1,9 +1,10 @@
-//! Changed keys, certificates and revocation lists of the client and HTTP ports are taken over while the server runs.
+//! Reloads the keys, certificates and revocation lists of the client and HTTP ports when their files change.
 //!
 //! # Invariants
 //!
-//! * A look at the files never blocks a connection; files that cannot be used change nothing but a metric and one log
-//!   line.
+//! * Checking the files never blocks a thread that serves connections.
+//! * If the changed files cannot be used, the previous keys stay in use. The only effects are a metric and
+//!   one log line.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +16,15 @@ use super::tls::CLIENT;
 use crate::limits::TLS_RELOAD_MS;
 use crate::tls::{Polled, ServerTls};
 
-/// Looks at the client ports' files until the task is aborted, where that is switched on.
+/// Polls the TLS files of the client ports until the task is aborted. Returns at once if the client ports
+/// have no TLS or reloading is disabled.
 pub async fn reload_loop(front: Arc<Front>) {
     if let Some(tls) = front.tls.tls.clone().filter(|_| front.tls.reload) {
         reload(front, CLIENT, tls).await;
     }
 }
 
-/// Looks at the files of a port until the task is aborted.
+/// Polls the TLS files of one port until the task is aborted.
 pub async fn reload(front: Arc<Front>, port: &'static str, tls: Arc<ServerTls>) {
     loop {
         tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
@@ -33,7 +35,8 @@ pub async fn reload(front: Arc<Front>, port: &'static str, tls: Arc<ServerTls>) 
     }
 }
 
-/// Looks at the files of the client and HTTP ports now, and takes over what has changed.
+/// Checks the TLS files of all client and HTTP ports now, and reloads those that have changed. This blocks on
+/// file I/O.
 pub fn look(front: &Front) {
     if let Some(tls) = &front.tls.tls {
         look_at(front, CLIENT, tls);
@@ -51,12 +54,13 @@ fn look_at(front: &Front, port: &str, tls: &ServerTls) {
             notices.iter().for_each(|notice| warn!(port, "tls: {notice}"));
             info!(
                 port,
-                "tls: changed key store, trust store or revocation lists are in use for new connections"
+                "tls: reloaded the changed key store, trust store or revocation lists; they apply to \
+                 new connections"
             );
         }
         Polled::Kept(e) => {
             front.metrics.tls.reload_failed();
-            warn!(port, "{e}; what was in use stays in use");
+            warn!(port, "{e}; the previously loaded keys and certificates remain in use");
         }
     }
 }
@@ -73,7 +77,7 @@ mod tests {
     use crate::server::telemetry::status::Facts;
     use crate::tls::Role;
 
-    /// Writes a key with a certificate that ends in `year`.
+    /// Writes a private key and a certificate that expires in `year`.
     fn write(path: &std::path::Path, year: i32) {
         let mut params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a name");
         params.not_after = date_time_ymd(year, 1, 1);
@@ -82,7 +86,8 @@ mod tests {
         std::fs::write(path, text).expect("written");
     }
 
-    /// No task looks every second here: a reload looks by itself, and at every port.
+    /// No polling task runs in this test, so it shows that an explicit reload checks the files of every port
+    /// by itself.
     #[test]
     fn a_look_takes_over_the_keys_of_http_ports_and_keeps_what_it_cannot_replace() {
         let home = tempfile::tempdir().expect("a directory");

@@ -1,4 +1,5 @@
-//! The client side of a server: its ports, their TLS, and the service behind every connection.
+//! The client-facing side of a server: the client ports, their TLS, the handling of connections, and
+//! per-client limits.
 
 pub mod fair_share;
 pub mod front;

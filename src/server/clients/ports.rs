@@ -1,10 +1,12 @@
-//! The client ports: what each speaks, bound first and opened when there is somebody to answer.
+//! Binds and opens the client ports, and moves the plaintext port when a reconfiguration changes its address.
 //!
 //! # Invariants
 //!
-//! * All ports are bound before one is opened: a start that fails has answered nobody.
-//! * A client port that a reconfiguration moves is open at its new address before the old one is closed, unless both
-//!   are one port; where it cannot be, it stays. Connections that stand are not touched.
+//! * All ports are bound before any of them accepts connections, so a start that fails to bind a port has not
+//!   answered any client.
+//! * When the port moves, the new address is bound before the old one is closed, unless both have the same
+//!   port number. If the new address cannot be bound, the port stays at the old one. Existing connections are
+//!   not affected.
 
 use std::io;
 use std::net::IpAddr;
@@ -25,7 +27,7 @@ use crate::os::listeners;
 use crate::server::failure::Failure;
 use crate::types::version::FULL_VERSION;
 
-/// A port to be bound.
+/// A client port that is configured but not bound yet.
 pub struct Port {
     at: ListenAddress,
     wire: Wire,
@@ -33,22 +35,22 @@ pub struct Port {
 }
 
 impl Port {
-    /// `clientPort`, if there is one.
+    /// Returns the port for `clientPort`, if that is set.
     pub fn plain(settings: &Settings, tls: &SecureClients) -> Option<Port> {
         let wire = tls.plain_wire(settings.client.port_unification);
         Some(Port { at: plain_address(settings)?, wire, secure: false })
     }
 
-    /// `secureClientPort`, if there is one.
+    /// Returns the port for `secureClientPort`, if that is set.
     pub fn secure(settings: &Settings, tls: &SecureClients) -> Option<Port> {
         Some(Port { at: secure_address(settings)?, wire: tls.secure_wire()?, secure: true })
     }
 
-    /// Binds it.
+    /// Binds the port without accepting connections yet.
     ///
     /// # Errors
     ///
-    /// The address with the cause and the cure.
+    /// Returns an error that names the address, the cause and a remedy if the port cannot be bound.
     pub fn bind(self) -> Result<Bound, Failure> {
         let listener = net::bind(&self.at).map_err(|e| cannot_listen(&self.at, self.secure, &e))?;
         let port = listener.local_addr().map(|a| a.port()).unwrap_or(self.at.port);
@@ -84,14 +86,14 @@ fn cannot_listen(at: &ListenAddress, secure: bool, e: &io::Error) -> Failure {
     let (key, host) = (key(secure), at.host.as_deref().unwrap_or("*"));
     let cure = match e.kind() {
         io::ErrorKind::AddrInUse => listeners::cure(at.port, key),
-        io::ErrorKind::PermissionDenied => format!("ports below 1024 need a privilege: change {key}"),
+        io::ErrorKind::PermissionDenied => format!("ports below 1024 require special privileges: change {key}"),
         _ => format!("{key}Address must be an address of this machine"),
     };
     let text = format!("config: cannot listen on {host}:{}: {e}: {cure}", at.port);
     Failure::new(ExitCode::Unexpected, text)
 }
 
-/// Client ports that cannot be bound now, by their keys.
+/// Returns the configuration key and the error for each client port that cannot be bound at the moment.
 pub fn unavailable(settings: &Settings) -> impl Iterator<Item = (&'static str, Failure)> {
     let ports = [(plain_address(settings), false), (secure_address(settings), true)];
     ports.into_iter().filter_map(|(at, secure)| {
@@ -101,20 +103,22 @@ pub fn unavailable(settings: &Settings) -> impl Iterator<Item = (&'static str, F
     })
 }
 
-/// A port that is bound: clients that connect wait.
+/// A client port that is bound but does not accept connections yet. Clients that connect wait in the listen
+/// backlog.
 pub struct Bound {
     asked: Port,
     listener: Listening,
-    /// The port, also where 0 was asked for.
+    /// The actual port number, which the operating system chooses if port 0 was configured.
     pub port: u16,
 }
 
 impl Bound {
-    /// Opens it: connections, one sweep of idle ones, four-letter words.
+    /// Starts serving connections and four-letter words on the port. Returns two tasks: one accepts
+    /// connections, and the other closes idle ones.
     ///
     /// # Errors
     ///
-    /// The runtime does not take the socket.
+    /// Returns an error if the socket cannot be registered with the runtime.
     pub fn open(self, settings: &Settings, front: &Arc<Front>) -> Result<Vec<JoinHandle<()>>, Failure> {
         let Bound { asked, listener, port } = self;
         let listener = listener.register().map_err(|e| cannot_listen(&asked.at, asked.secure, &e))?;
@@ -134,13 +138,14 @@ impl Bound {
             wire: asked.wire,
             keep_alive: settings.client.client_tcp_keep_alive,
         });
+        // A server line can specify only the plaintext port, so a reconfiguration never moves the TLS port.
         let moves = (!asked.secure).then(|| front.moves());
         let accepting = tokio::spawn(stay_open(asked.at, listener, Arc::clone(&shared), moves));
         Ok(vec![accepting, tokio::spawn(sweep_loop(shared))])
     }
 }
 
-/// Accepts where the port is, and follows it when it moves.
+/// Accepts connections, and rebinds the listener whenever `moves` delivers a new address.
 async fn stay_open(
     mut here: ListenAddress,
     listener: Listener,
@@ -157,7 +162,8 @@ async fn stay_open(
         let wanted = moves.borrow_and_update().clone();
         let Some(to) = wanted.map(|to| moved(&here, to)).filter(|to| *to != here) else { continue };
         if to.port == here.port {
-            // One port on two addresses: the old one is in the way.
+            // The port number is unchanged, so the old listener could conflict with the new one. Close it
+            // first.
             accepting.shutdown().await;
         }
         match listen(&to).await {
@@ -165,15 +171,17 @@ async fn stay_open(
                 accepting.shutdown().await;
                 accepting.spawn(accept_loop(listener, Arc::clone(&shared)));
                 shared.service.facts.moved(to.port);
-                info!(from = %shown(&here), to = %shown(&to), "clients are served where the configuration says now");
+                info!(from = %shown(&here), to = %shown(&to), "the client port has moved to the address in the new configuration");
                 here = to;
             }
             Err(e) => {
                 error!(
-                    "config: cannot listen on {} as the new configuration says: {e}; clients are served where they \
-                     were: free that address, or reconfigure this server once more",
+                    "config: cannot listen on {}, the client address in the new configuration: {e}; \
+                     clients are still served at the previous address: free the new address, or \
+                     reconfigure this server again",
                     shown(&to)
                 );
+                // If the old listener was closed to make way for the new one, open it again.
                 if accepting.is_empty()
                     && let Ok(listener) = listen(&here).await
                 {
@@ -184,7 +192,8 @@ async fn stay_open(
     }
 }
 
-/// The address of a server line; every address is written as 0.0.0.0 there.
+/// Converts the client address of a server line into a listen address, keeping the other options of `here`.
+/// Server lines write the wildcard address as `0.0.0.0`, whereas a listen address represents it as no host.
 fn moved(here: &ListenAddress, to: ClientAddress) -> ListenAddress {
     let everywhere = to.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
     let host = Some(to.host).filter(|_| !everywhere);
@@ -195,7 +204,7 @@ fn shown(at: &ListenAddress) -> String {
     format!("{}:{}", at.host.as_deref().unwrap_or("*"), at.port)
 }
 
-/// Binds; names may have to be looked up.
+/// Binds a listener. This uses a blocking thread, because the host name may have to be resolved.
 async fn listen(at: &ListenAddress) -> io::Result<Listener> {
     let at = at.clone();
     let bound = tokio::task::spawn_blocking(move || net::bind(&at)).await;

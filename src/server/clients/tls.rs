@@ -1,5 +1,5 @@
-//! TLS of the client ports: whether there is any, and the acceptor. What becomes of a handshake is in
-//! [`super::handshakes`], changed keys are taken over by [`super::key_reload`].
+//! The TLS configuration of the client ports. [`super::handshakes`] handles the result of a handshake, and
+//! [`super::key_reload`] reloads changed keys.
 
 use std::sync::Arc;
 
@@ -14,37 +14,40 @@ use crate::os::clock;
 use crate::server::failure::Failure;
 use crate::tls::{Role, ServerTls, TlsError};
 
-/// The client ports, in logs and metrics.
+/// The name of the client ports in logs and metrics.
 pub const CLIENT: &str = "client";
 
-/// What the front knows of TLS.
+/// The TLS acceptor and the TLS-related settings of the client ports.
 pub struct SecureClients {
-    /// The acceptor, if a client port has TLS.
+    /// The acceptor, if either client port uses TLS.
     pub(super) tls: Option<Arc<ServerTls>>,
-    /// The certificate's subject that is the super user.
+    /// The certificate subject that identifies the superuser.
     pub(super) super_user: Option<String>,
     early_drop: bool,
-    /// Are the files looked at while the server runs?
+    /// Whether the key and trust files are polled for changes while the server runs.
     pub(super) reload: bool,
+    /// The current second, and the number of failed handshakes in that second. This limits the rate of log
+    /// lines.
     logged: Mutex<(u64, u32)>,
 }
 
 impl SecureClients {
-    /// Sets up TLS, if a client port has it.
+    /// Loads the keys and certificates if either client port uses TLS.
     ///
     /// # Errors
     ///
-    /// The file or key at fault with its cure.
+    /// Returns an error that names the invalid file or setting, and a remedy.
     pub fn new(settings: &Settings) -> Result<SecureClients, Failure> {
         let client = &settings.client;
         let used = client.secure_client_port.is_some() || client.port_unification;
         let scheme = &settings.auth.ssl_auth_provider;
         if used && scheme != "x509" {
             let what = format!(
-                "ssl.authProvider={}: certificates name clients by x509 alone",
+                "ssl.authProvider={} is not supported, because client certificates can only be \
+                 authenticated by the x509 provider",
                 scheme.escape_debug()
             );
-            return Err(failure(&TlsError::config(what, "drop it")));
+            return Err(failure(&TlsError::config(what, "remove this setting")));
         }
         let tls = used.then(|| acceptor(settings)).transpose().map_err(|e| failure(&e))?;
         Ok(SecureClients {
@@ -56,13 +59,14 @@ impl SecureClients {
         })
     }
 
-    /// What the TLS port speaks; `None` without TLS.
+    /// Returns the transport for `secureClientPort`, or `None` if TLS is not configured.
     pub fn secure_wire(&self) -> Option<Wire> {
         let tls = self.tls.as_ref()?;
         Some(Wire::Tls { tls: Arc::clone(tls), early_drop: self.early_drop })
     }
 
-    /// What the plain port speaks.
+    /// Returns the transport for `clientPort`. If `unified` is set (port unification), the port accepts both
+    /// plaintext and TLS.
     pub fn plain_wire(&self, unified: bool) -> Wire {
         match &self.tls {
             Some(tls) if unified => Wire::Either(Arc::clone(tls)),
@@ -71,17 +75,18 @@ impl SecureClients {
         }
     }
 
-    /// Handshakes under way.
+    /// Returns the number of handshakes in progress.
     pub fn handshakes(&self) -> usize {
         self.tls.as_ref().map_or(0, |tls| tls.handshakes())
     }
 
-    /// Last second of the server certificate's validity, Unix time.
+    /// Returns the expiry of the server certificate, as Unix time in seconds.
     pub fn own_not_after(&self) -> Option<i64> {
         self.tls.as_ref().and_then(|tls| tls.own_not_after())
     }
 
-    /// Is there room in this second for another line about a refusal?
+    /// Counts a failed handshake, and returns whether the rate limit for the current second allows it to be
+    /// logged.
     pub(super) fn may_log(&self) -> bool {
         let second = clock::mono().millis() / 1000;
         let mut logged = self.logged.lock();

@@ -1,11 +1,11 @@
-//! The files of a configuration that changes while the server runs: `.dynamic.next`,
-//! `.dynamic.<version>`, zoo.cfg.
+//! Writes the configuration files during a dynamic reconfiguration: `zoo.cfg.dynamic.next` for a proposed
+//! configuration, `zoo.cfg.dynamic.<version>` for a committed one, and zoo.cfg itself.
 //!
 //! # Invariants
 //!
-//! * Each file is replaced as a whole and durably: a crash leaves the old one or the new one.
-//! * zoo.cfg names a dynamic file only after that file is durable; the proposed configuration is
-//!   dropped only after zoo.cfg names the committed one.
+//! * Each file is replaced atomically and durably, so a crash leaves either the old or the new version.
+//! * zoo.cfg refers to a dynamic file only after that file is durable.
+//! * The proposed configuration is removed only after zoo.cfg refers to the committed one.
 
 use crate::config::dynamic::{backup_path, dynamic_path, dynamic_text, next_path, static_text};
 use crate::config::quorum::Ensemble;
@@ -14,56 +14,59 @@ use crate::limits::CONFIG_MAX_BYTES;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Where a member's configuration is kept.
+/// The configuration files of one member.
 #[derive(Clone, Debug)]
 pub struct ConfigFiles<D> {
     disk: D,
     zoo_cfg: PathBuf,
     me: u64,
-    /// Version of the configuration in `.dynamic.next`.
+    /// The version of the configuration in `.dynamic.next`, or 0 if there has been none.
     proposed: u64,
 }
 
 impl<D: Disk> ConfigFiles<D> {
-    /// The files of server `me` beside `zoo_cfg`, whose path is absolute and without links, as
-    /// ZooKeeper writes it into `dynamicConfigFile`; `proposed` is what `.dynamic.next` said at the
-    /// start.
+    /// Creates the writer for the files of server `me`, which are in the same directory as `zoo_cfg`.
+    ///
+    /// `zoo_cfg` must be an absolute path without symbolic links, because ZooKeeper writes
+    /// `dynamicConfigFile` in that form. `proposed` is the configuration that `.dynamic.next` contained at
+    /// startup.
     pub fn new(disk: D, zoo_cfg: PathBuf, me: u64, proposed: Option<&Ensemble>) -> ConfigFiles<D> {
         ConfigFiles { disk, zoo_cfg, me, proposed: proposed.map_or(0, |e| e.version) }
     }
 
-    /// Keeps zoo.cfg as it is beside itself, as ZooKeeper does at each start with
-    /// `reconfigEnabled` as long as the members stand in zoo.cfg.
+    /// Copies zoo.cfg to `zoo.cfg.bak`. ZooKeeper does this at every start if `reconfigEnabled` is set and
+    /// the members are still listed in zoo.cfg.
     ///
     /// # Errors
     ///
-    /// The medium's; nothing has changed then.
+    /// Returns the I/O error if the copy fails. Nothing has changed in that case.
     pub fn back_up(&self) -> io::Result<()> {
         let bytes = self.disk.read_small(&self.zoo_cfg, CONFIG_MAX_BYTES)?;
         self.disk.replace(&backup_path(&self.zoo_cfg), &bytes).map(drop)
     }
 
-    /// Keeps a proposed configuration.
+    /// Writes a proposed configuration to `.dynamic.next`.
     ///
     /// # Errors
     ///
-    /// The medium's; the one before is kept then.
+    /// Returns the I/O error if the write fails. The file keeps its previous content in that case.
     pub fn proposed(&mut self, ensemble: &Ensemble) -> io::Result<()> {
         self.proposed = ensemble.version;
         let text = dynamic_text(ensemble, true);
         self.disk.replace(&next_path(&self.zoo_cfg), text.as_bytes()).map(drop)
     }
 
-    /// Makes zoo.cfg name this committed configuration. If none was proposed after it, none is
-    /// kept beside it any more.
+    /// Writes a committed configuration to its dynamic file, and makes zoo.cfg refer to that file. Then
+    /// removes `.dynamic.next`, unless it holds a newer proposal.
     ///
     /// # Errors
     ///
-    /// The medium's, or a zoo.cfg that cannot be read any more. What zoo.cfg says is then as
-    /// before, or as it should be.
+    /// Returns an error if a file operation fails or zoo.cfg can no longer be parsed. zoo.cfg is then either
+    /// unchanged or completely updated.
     pub fn committed(&self, ensemble: &Ensemble) -> io::Result<()> {
         let dynamic = dynamic_path(&self.zoo_cfg, ensemble.version);
         let _durable = self.disk.replace(&dynamic, dynamic_text(ensemble, false).as_bytes())?;
+        // If this member's server line has a client port, that replaces `clientPort` in zoo.cfg.
         let own_client_port = ensemble.members.get(&self.me).is_some_and(|m| m.client.is_some());
         let before = self.disk.read_small(&self.zoo_cfg, CONFIG_MAX_BYTES)?;
         let after = static_text(&before, &dynamic.to_string_lossy(), own_client_port)

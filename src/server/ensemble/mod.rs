@@ -1,25 +1,28 @@
-//! A member of an ensemble: connections and files around [`crate::replica::member`].
+//! Runs an ensemble member by connecting the state machine in [`crate::replica::member`] to the network and
+//! the disk.
 //!
 //! ```text
-//!   connections of clients ---> core loop: EnsembleMember ---> disk thread: log, epochs, installs
-//!   election               <--->     |   ^                <---  proofs
-//!   quorum                 <---> MemberIo   EnsembleStatus ---> four-letter words, metrics, front
+//! clients  ---> core loop: EnsembleMember ---> disk thread: log, epochs, snapshot installs
+//! election <-->     |   ^                 <--- proofs of durability
+//! quorum   <--> MemberIo   EnsembleStatus ---> four-letter words, metrics, front
 //! ```
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | [`setup`] | from settings to a member that takes part |
-//! | [`state_machine`] | the member as the core loop sees it |
-//! | [`io`] | what it wants of other members and of its clients |
-//! | [`store`] | snapshots and logs between links and disk |
-//! | [`status`] | what others are told of it |
-//! | [`figures`] | metrics of its part in the ensemble |
-//! | [`learners`] | who learns from it |
-//! | [`config_files`], [`kept_config`] | what reconfigurations write, and where else if they cannot |
+//! | [`setup`] | builds and starts a member from the settings |
+//! | [`state_machine`] | adapts the member to the core loop |
+//! | [`io`] | carries out the member's actions on peer and client connections |
+//! | [`store`] | moves snapshots and logs between peer connections and the disk |
+//! | [`status`] | publishes the member's state to other threads |
+//! | [`figures`] | updates the metrics about the member's part in the ensemble |
+//! | [`learners`] | tracks the learners of this member, for the admin server |
+//! | [`config_files`] | writes the configuration files after a reconfiguration |
+//! | [`kept_config`] | stores a configuration that could not be written next to zoo.cfg |
 //!
 //! # Invariants
 //!
-//! * One thread at a time runs the member; everything reaches it by the inbox of the core loop.
+//! * Only one thread at a time runs the member, and all of its input arrives through the inbox of the core
+//!   loop.
 
 pub mod config_files;
 pub mod figures;

@@ -1,11 +1,13 @@
-//! One connection as limits see it: whom it counts for, and its requests that wait for their turn.
+//! The state that per-client limits keep for one connection: the meters that it is charged to, and its queue
+//! of delayed requests.
 //!
 //! # Invariants
 //!
-//! * Requests of a connection keep their order: while one waits, all later ones wait too.
-//! * Only the oldest request is charged, and only once. A long queue therefore does not delay other connections that
-//!   share the limit, and a changed limit applies to the requests that are already queued.
-//! * A connection counts for each of its subjects once, and no more when it is gone.
+//! * The requests of a connection stay in order. While one request is queued, all later ones are queued too.
+//! * Only the oldest request is charged, and only once. A long queue therefore does not delay other
+//!   connections that share the limit, and a changed limit applies to the requests that are already queued.
+//! * A connection is counted exactly once in the connection count of each of its meters, until its state is
+//!   dropped.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,65 +31,70 @@ use crate::types::Instant;
 /// Memory that a queued request takes in addition to its frame: its slot in the queue and the allocator's overhead.
 const OVERHEAD_BYTES: usize = 48;
 
-/// A connection. The atomic fields can be read while another thread holds the state.
+/// The limit-related state of one connection. The atomic fields can be accessed while `state` is locked.
 #[derive(Debug, Default)]
 pub struct Client {
     state: Mutex<State>,
-    /// Bytes of answers that are not charged yet.
+    /// Bytes of replies that were sent but have not been charged yet. They are added to the cost of the next
+    /// request.
     answered: AtomicU64,
-    /// Memory of all requests that wait.
+    /// The memory used by all queued requests, in bytes.
     waiting_bytes: AtomicUsize,
     /// Bytes of replies that the socket has not accepted yet.
     unsent: AtomicUsize,
 }
 
-/// The part of a connection that depends on the order of its requests.
+/// The part of a connection's state that depends on the order of its requests, and is therefore protected by
+/// a lock.
 #[derive(Debug, Default)]
 pub struct State {
+    /// The rules for which `meters` was computed.
     rules: Option<Arc<Rules>>,
+    /// The identities for which `meters` was computed.
     identities: Option<Identities>,
     meters: Vec<Arc<Meter>>,
-    /// Frames without their length, oldest first.
+    /// The queued frames without their length prefix, oldest first.
     waiting: VecDeque<Box<[u8]>>,
-    /// The decision about the oldest request, once that has been charged or refused.
+    /// The decision about the oldest request, once that request has been charged or refused.
     decision: Option<Turn>,
     /// The meter that most recently made this queue wait.
     bottleneck: Option<Arc<Meter>>,
     pending_watches: PendingWatches,
-    /// The setWatches requests that were exempt from rates so far.
+    /// The number of setWatches requests that have been exempted from rate limits so far.
     free_set_watches: u32,
-    /// Signs of life of the connection.
+    /// The recent activity of the connection, which determines whether its session is kept alive.
     pub keep_alive: KeepAlive,
-    /// Whether the release loop will visit this connection.
+    /// Whether the connection is scheduled to be processed by the release loop.
     pub is_scheduled: bool,
 }
 
-/// When a request may proceed.
+/// The decision about when a request may proceed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Turn {
-    /// At once.
+    /// The request may proceed immediately.
     Now,
-    /// Not before this time, when the caller has to ask again.
+    /// The request has to wait. The caller must ask again at this time.
     NotBefore(Instant),
-    /// Never, because it would exceed the limit on watches.
+    /// The request is refused, because it would exceed the limit on watches.
     Refused,
-    /// Never, because it restores far more watches than the limit allows. Clients ignore an error in the reply to
-    /// setWatches and would wait for events that never come, so the connection has to be closed.
+    /// The connection has to be closed, because the request restores far more watches than the limit allows.
+    /// An error reply would not help: clients ignore errors from setWatches, and would wait for events that
+    /// never come.
     Disconnect,
 }
 
 impl Client {
-    /// Its requests, for as long as the guard lives.
+    /// Locks the connection's queue and the related state.
     pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
 
-    /// So many bytes of answers left.
+    /// Records that `bytes` bytes of replies were sent. They are charged together with the next request.
     pub fn answered(&self, bytes: usize) {
         self.answered.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Bytes of replies that the socket has not accepted yet.
+    /// Returns the number of reply bytes that the socket has not accepted yet.
     pub fn unsent(&self) -> usize {
         self.unsent.load(Ordering::Relaxed)
     }
@@ -97,12 +104,12 @@ impl Client {
         self.unsent.store(bytes, Ordering::Relaxed);
     }
 
-    /// Whether the queue is so long that the socket must not be read.
+    /// Returns whether the queue is so long that the server must stop reading from the socket.
     pub fn is_full(&self) -> bool {
         self.waiting_bytes.load(Ordering::Relaxed) >= QUEUED_BYTES
     }
 
-    /// Whether any request is queued.
+    /// Returns whether any request is queued.
     pub fn has_waiting(&self) -> bool {
         self.waiting_bytes.load(Ordering::Relaxed) > 0
     }
@@ -110,7 +117,7 @@ impl Client {
     /// Appends a request to the queue.
     pub fn push(&self, state: &mut State, body: &[u8], now: Instant) {
         if let Some(meter) = &state.bottleneck {
-            meter.rule.met(&meter.who, "requests have to wait", false, now);
+            meter.rule.met(&meter.who, "a rate limit was reached, so requests are being delayed", false, now);
         }
         state.waiting.push_back(body.into());
         self.waiting_bytes.fetch_add(body.len() + OVERHEAD_BYTES, Ordering::Relaxed);
@@ -119,8 +126,8 @@ impl Client {
         }
     }
 
-    /// Offers the oldest request to `process`, which returns `Ok` if it has consumed the request.
-    /// Returns `None` if the queue is empty.
+    /// Offers the oldest request to `process`, which returns `Ok` if it has consumed the request. After an
+    /// error the request stays at the front of the queue. Returns `None` if the queue is empty.
     pub fn process_oldest<E>(
         &self,
         state: &mut State,
@@ -146,7 +153,7 @@ impl Client {
         self.waiting_bytes.store(0, Ordering::Relaxed);
     }
 
-    /// Decides what the session needs while requests are queued.
+    /// Decides whether the session needs a ping, or should be left to expire, while its requests are queued.
     pub fn liveness(&self, state: &mut State, session_timeout: Duration, now: Instant) -> Liveness {
         let reception = if self.is_full() {
             Reception::Paused
@@ -158,7 +165,8 @@ impl Client {
         state.keep_alive.check(reception, session_timeout, now)
     }
 
-    /// Decides when the oldest request may proceed, and charges it if that is soon enough.
+    /// Decides when the oldest request may proceed. The request is charged to its meters unless it has to
+    /// wait for longer than [`RESERVED_AHEAD_MS`].
     pub fn turn(
         &self,
         state: &mut State,
@@ -169,7 +177,8 @@ impl Client {
         if let Some(turn) = asked.watches.and_then(|new| state.check_watches(new, watch_usage, now)) {
             return turn;
         }
-        // A client that has lost its server should not also have to wait for the events that it missed.
+        // After a reconnect, a client sends setWatches to receive the events that it missed. The first few of
+        // these requests are exempt from rate limits, so that the events are not delayed further.
         if matches!(asked.watches, Some(NewWatches::Restored(_))) && state.free_set_watches < FREE_SET_WATCHES
         {
             state.free_set_watches += 1;
@@ -178,6 +187,7 @@ impl Client {
         let answered = self.answered.load(Ordering::Relaxed);
         let cost = Cost { bytes: asked.cost.bytes + answered, ..asked.cost };
         let mut charges: Vec<(&Arc<Meter>, Cost)> = state.meters.iter().map(|meter| (meter, cost)).collect();
+        // A superuser is exempt from the limits on paths, as it is from all other limits.
         if let Some(rules) = &state.rules
             && !state.identities.as_ref().is_some_and(|identities| is_super(identities))
         {
@@ -185,12 +195,15 @@ impl Client {
                 charges.extend(rules.of_path(path).map(|meter| (meter, *cost)));
             }
         }
+        // The meter that requires the longest wait determines when the request may proceed.
         let longest =
             charges.iter().map(|(meter, cost)| (meter.wait(cost, now), *meter)).max_by_key(|(wait, _)| *wait);
         let mut turn = Turn::Now;
         if let Some((wait, meter)) = longest.filter(|(wait, _)| !wait.is_zero()) {
             state.bottleneck = Some(Arc::clone(meter));
             let horizon = Duration::from_millis(RESERVED_AHEAD_MS);
+            // Do not charge the request yet if its turn is far away. If the client disconnected in the
+            // meantime, other connections under the same limit would pay for a request that never ran.
             if wait > horizon {
                 return Turn::NotBefore(next_release(now + (wait - horizon).min(horizon)));
             }
@@ -202,7 +215,8 @@ impl Client {
     }
 }
 
-/// The first time after `earliest` at which queued requests are released.
+/// Returns the first release time after `earliest`. Queued requests are released at multiples of
+/// [`RELEASED_EVERY_MS`], so that they share a wake-up and a sync of the log.
 pub fn next_release(earliest: Instant) -> Instant {
     Instant::from_millis((earliest.millis() + 1).next_multiple_of(RELEASED_EVERY_MS))
 }
@@ -220,9 +234,9 @@ impl State {
         let (turn, what) = match (self.pending_watches.fit(new, usage(), limit), new) {
             (Fit::Yes, _) => return None,
             (Fit::Undecided, _) => return Some(Turn::NotBefore(now + Duration::from_millis(BUSY_RETRY_MS))),
-            (Fit::No, NewWatches::Set { .. }) => (Turn::Refused, "a session has as many watches as it may"),
+            (Fit::No, NewWatches::Set { .. }) => (Turn::Refused, "refused a watch, because the session has reached its limit on watches"),
             (Fit::No, NewWatches::Restored(_)) => {
-                (Turn::Disconnect, "a connection that restores too many watches is closed")
+                (Turn::Disconnect, "closing a connection that tried to restore more watches than its limit allows")
             }
         };
         meter.rule.met(&meter.who, what, true, now);
@@ -237,17 +251,19 @@ impl State {
         *self.decision.insert(turn)
     }
 
-    /// Whether any request is queued.
+    /// Returns whether any request is queued.
     pub fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// The request to close the session, if it is queued. Clients send nothing after it.
+    /// Returns the closeSession request if one is queued. Only the last entry is checked, because clients
+    /// send nothing after that request.
     pub fn queued_close(&self) -> Option<&[u8]> {
         self.waiting.back().map(|body| &**body).filter(|body| operation(body) == Some(OpCode::CloseSession))
     }
 
-    /// The turn of the oldest request, if [`Client::turn`] has already charged or refused it.
+    /// Returns the turn of the oldest request, if [`LimitedClient::decide_turn`] has already charged or
+    /// refused it.
     pub fn decided_turn(&self, now: Instant) -> Option<Turn> {
         self.decision.map(|turn| match turn {
             Turn::NotBefore(at) if at <= now => Turn::Now,
@@ -255,14 +271,19 @@ impl State {
         })
     }
 
-    /// The oldest request has been passed to the node.
+    /// Records that the oldest request has been passed to the node.
     pub fn passed_on(&mut self, now: Instant) {
         self.decision = None;
         self.keep_alive.replied(now);
     }
 
-    /// Finds the meters of who the client is by now. The one by which it is one connection too many, if there is one,
-    /// when it connects or has proven somebody new: connections that were there before their limit stay.
+    /// Updates the connection's meters if the rules or the client's identities have changed. `connects` is
+    /// true when this is called for the connect request.
+    ///
+    /// # Errors
+    ///
+    /// Returns the meter whose connection limit this connection exceeds. That limit is enforced only when the
+    /// client connects or gains an identity, so a newly configured limit does not close existing connections.
     pub fn count_for(
         &mut self,
         rules: &Arc<Rules>,
@@ -282,6 +303,7 @@ impl State {
                 continue;
             }
             let connections = meter.connections.fetch_add(1, Ordering::Relaxed) + 1;
+            // If the rules are the same, the meter is new because the client has gained an identity.
             if (connects || same_rules)
                 && meter.rule.limit.figures.sessions.is_some_and(|most| connections > most)
             {

@@ -1,12 +1,12 @@
 //! The thread that serves connections while they are over a limit.
 //!
-//! Requests over a limit still have to be read and queued. On a regular connection thread that work would delay the
-//! requests of other clients.
+//! Requests over a limit still have to be read and queued. On a regular connection thread that work would
+//! delay the requests of other clients.
 //!
 //! # Invariants
 //!
-//! * All such connections share one thread of lower priority, which lives as long as the process.
-//! * That thread never runs the core loop, because everybody waits for the core.
+//! * All such connections share one low-priority thread, which lives as long as the process.
+//! * That thread never runs the core loop, because all clients would then depend on a low-priority thread.
 
 use std::cell::Cell;
 use std::io;
@@ -20,46 +20,51 @@ thread_local! {
     static IS_CURRENT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The runtime of that thread, and the one that connections return to.
+/// Handles to the runtime of the over-limit thread, and to the regular runtime that connections return to.
 pub struct OverLimitExecutor {
     own: Handle,
     usual: Handle,
 }
 
 impl OverLimitExecutor {
-    /// Starts the thread. Called within the runtime of connections.
+    /// Starts the thread. This must be called within the regular runtime that serves connections.
     pub fn start() -> io::Result<OverLimitExecutor> {
-        // Wakes of sockets come from other threads: they take turns with a connection that is never idle.
+        // Socket wake-ups come from other threads, so they arrive in the global queue. Check that queue
+        // often, so that a connection that is never idle cannot starve the others.
         let runtime = Builder::new_current_thread().global_queue_interval(2).enable_time().build()?;
         let own = runtime.handle().clone();
+        // The runtime is sent to the thread only after the spawn has succeeded. If the closure owned it, a
+        // failed spawn would drop it here.
         let (hand_over, handed) = std::sync::mpsc::channel::<tokio::runtime::Runtime>();
         let started = std::thread::Builder::new().name("over-limit".to_owned()).spawn(move || {
             IS_CURRENT.set(true);
-            // On Linux niceness is a thread's. Where it cannot be changed, the thread still keeps the work apart.
+            // On Linux, niceness applies to a single thread. A failure is ignored, because even at normal
+            // priority this thread keeps the work off the regular threads.
             let _ = getpriority_process(None)
                 .and_then(|usual| setpriority_process(None, usual + OVER_LIMIT_NICENESS));
             handed.iter().for_each(|runtime| runtime.block_on(std::future::pending()));
         });
         match started {
             Ok(_) => drop(hand_over.send(runtime)),
-            // Dropping a runtime within another one panics.
+            // Dropping a runtime from within another runtime panics.
             Err(_) => runtime.shutdown_background(),
         }
         started.map(|_| OverLimitExecutor { own, usual: Handle::current() })
     }
 
-    /// Does the caller run on that thread?
+    /// Returns whether the caller is running on the over-limit thread.
     #[inline]
     pub fn is_current() -> bool {
         IS_CURRENT.get()
     }
 
-    /// The runtime of that thread.
+    /// Returns the runtime of the over-limit thread.
     pub fn handle(&self) -> &Handle {
         &self.own
     }
 
-    /// Where a connection belongs, unless the caller runs there.
+    /// Returns the runtime that a connection should move to, or `None` if the caller is already running on
+    /// the right one.
     pub fn destination(&self, is_over_limit: bool) -> Option<Handle> {
         (is_over_limit != Self::is_current())
             .then(|| if is_over_limit { &self.own } else { &self.usual }.clone())

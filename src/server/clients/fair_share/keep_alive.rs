@@ -1,21 +1,23 @@
-//! Keeps a session alive while its requests are queued, but no longer than its client is alive.
+//! Keeps a session alive while its requests are queued, but only for as long as its client is alive.
 //!
-//! Clients ping after a third of the session timeout without sending anything, and reconnect after two thirds without
-//! receiving anything. A queue breaks this in three ways:
+//! A client pings when it has sent nothing for a third of the session timeout, and reconnects when it has
+//! received nothing for two thirds of it. Queueing requests interferes with this in three ways:
 //!
 //! * A client that keeps sending requests never pings, so it receives nothing while the oldest request waits.
-//! * When the queue is full the socket is not read, so pings do not arrive. kazoo reconnects if a ping is not answered
-//!   within a third of the timeout.
-//! * Processing a request renews the session, so a long queue would preserve the locks of a client that has hung.
+//! * When the queue is full the socket is not read, so pings do not arrive. kazoo reconnects if a ping is not
+//!   answered within a third of the timeout.
+//! * Processing a request renews the session, so a long queue would preserve the locks of a client that has
+//!   hung.
 //!
-//! In the first two cases the server pings on the client's behalf, which renews the session and sends a ping reply.
-//! In the third case it stops processing the queue until the client sends something.
+//! In the first two cases the server pings on the client's behalf, which renews the session and sends a ping
+//! reply. In the third case it stops processing the queue until the client sends something.
 
 use std::time::Duration;
 
 use crate::types::Instant;
 
-/// What the server can observe of a client with queued requests.
+/// The state of the input from a client that has queued requests. It determines how the client's silence is
+/// interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reception {
     /// The socket is being read, so silence means that the client sends nothing.
@@ -26,7 +28,7 @@ pub enum Reception {
     Closing,
 }
 
-/// What to do for the session now.
+/// The action that the caller of [`KeepAlive::check`] has to take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Liveness {
     /// Process the queue.
@@ -37,44 +39,50 @@ pub enum Liveness {
     Silent,
 }
 
-/// When a connection last showed signs of life, in each direction.
+/// The times of the most recent activity on a connection, in each direction.
 #[derive(Debug, Default)]
 pub struct KeepAlive {
+    /// When a frame was last received from the client.
     heard: Instant,
+    /// When a request was last passed on, which leads to a reply.
     replied: Instant,
+    /// When the server last pinged on the client's behalf.
     pinged: Instant,
-    /// Reading was paused since `pinged`, so a ping of the client may be stuck in the socket.
+    /// Whether reading has been paused since `pinged`, in which case a ping from the client may be waiting
+    /// unread in the socket.
     missed_input: bool,
 }
 
 impl KeepAlive {
-    /// The longest time between two calls of [`KeepAlive::check`].
+    /// Returns the longest allowed time between two calls of [`KeepAlive::check`].
     pub fn interval(session_timeout: Duration) -> Duration {
         session_timeout / 8
     }
 
-    /// A frame has arrived.
+    /// Records that a frame has arrived.
     pub fn heard(&mut self, now: Instant) {
         self.heard = now;
     }
 
-    /// A request has been passed on, so the client is about to receive a reply.
+    /// Records that a request has been passed on, so the client is about to receive a reply.
     pub fn replied(&mut self, now: Instant) {
         self.replied = now;
     }
 
-    /// Reading stops because the queue is full.
+    /// Records that reading has stopped because the queue is full.
     pub fn paused(&mut self) {
         self.missed_input = true;
     }
 
     /// Decides what the session needs. The caller must send the ping if one is needed.
     pub fn check(&mut self, reception: Reception, session_timeout: Duration, now: Instant) -> Liveness {
+        // While the server is not reading, silence says nothing about the client, so assume that it is alive.
         if reception == Reception::Paused {
             self.heard = now;
         }
-        // A client that waits for its close cannot be told from one that has hung, so it gets more time, but not
-        // as much as the queue may need.
+        // A client that is waiting for the reply to closeSession no longer pings, so it looks the same as one
+        // that has hung. It gets a full session timeout instead of half of one, even if its queue needs
+        // longer than that.
         let patience = if reception == Reception::Closing { session_timeout } else { session_timeout / 2 };
         if now.since(self.heard) > patience {
             return Liveness::Silent;
@@ -98,7 +106,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(8);
 
-    /// The result of a check in each of the first eight seconds, after `each` has reported that second's events.
+    /// Runs a check once per second for eight seconds, and returns one character per result. Before each
+    /// check, `each` reports the events of that second.
     fn checks(reception: Reception, each: impl Fn(&mut KeepAlive, Instant)) -> String {
         let mut keep_alive = KeepAlive::default();
         let check = |second: u64| {

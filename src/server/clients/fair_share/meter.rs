@@ -1,10 +1,14 @@
-//! What the subject of a limit has used.
+//! Measures the use by one subject (an identity or a path) of a limit, and computes how long its requests
+//! have to wait.
+//!
+//! Each rate is stored as the time up to which its allowance has been consumed. Charging a request moves that
+//! time forward, and a request has to wait while that time is in the future.
 //!
 //! # Invariants
 //!
-//! * A rate is kept as the time up to which it is used up. Whoever used nothing for a while may use what
-//!   [`BURST_MS`] are worth at once; nobody saves up more.
-//! * What is refused costs nothing.
+//! * An idle subject accumulates at most [`BURST_MS`] worth of allowance, which it can then use in a single
+//!   burst.
+//! * A refused request is not charged.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,25 +21,25 @@ use crate::config::fair_share::Limit;
 use crate::limits::{BURST_MS, LIMIT_NAMED_EVERY_MS, RATE_WINDOW_MS, RESERVED_AHEAD_MS};
 use crate::types::{Instant, OnceEvery};
 
-/// What a request costs.
+/// The cost of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Cost {
     pub reads: u64,
-    /// Writes; each part of a multi is one.
+    /// The number of writes. Each operation in a multi counts as one.
     pub writes: u64,
-    /// Bytes of the request, and of answers since the last one.
+    /// The size of the request, plus the size of the replies that were sent since the previous request.
     pub bytes: u64,
 }
 
-/// A limit in force, and how often it was felt.
+/// An active limit, with counters of how often it has been reached.
 #[derive(Debug)]
 pub struct Rule {
     pub limit: Limit,
-    /// Requests that had to wait.
+    /// The number of requests that had to wait.
     pub delayed: AtomicU64,
-    /// Requests and connections that were refused.
+    /// The number of requests and connections that were refused.
     pub refused: AtomicU64,
-    /// Log lines about who has to wait, and about who is refused.
+    /// Rate limiters for the log lines about delays (index 0) and about refusals (index 1).
     named: [OnceEvery; 2],
 }
 
@@ -45,7 +49,8 @@ impl Rule {
         Arc::new(Rule { limit, delayed, refused, named: Default::default() })
     }
 
-    /// Somebody met the limit: one line once in a while.
+    /// Counts a delay or a refusal for the subject `who`, and logs the message `what` unless a line of the
+    /// same kind was logged recently.
     pub fn met(&self, who: &str, what: &str, refused: bool, now: Instant) {
         if refused { &self.refused } else { &self.delayed }.fetch_add(1, Ordering::Relaxed);
         if !self.named[usize::from(refused)].passes(now, LIMIT_NAMED_EVERY_MS) {
@@ -56,13 +61,15 @@ impl Rule {
     }
 }
 
-/// Time up to which a rate is used up.
+/// The time up to which the allowance of a rate has been consumed.
 #[derive(Debug, Default)]
 struct UsedUntil(Instant);
 
 impl UsedUntil {
+    /// Consumes `n` units. Does nothing if the rate is unlimited (`per_second` is `None`).
     fn add(&mut self, n: u64, per_second: Option<u64>, now: Instant) {
         let Some(per_second) = per_second.filter(|_| n > 0) else { return };
+        // Unused allowance from more than `BURST_MS` ago is forfeited.
         let saved = Instant::from_millis(now.millis().saturating_sub(BURST_MS));
         let nanos = u128::from(n) * 1_000_000_000 / u128::from(per_second);
         let worth = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
@@ -70,7 +77,8 @@ impl UsedUntil {
     }
 }
 
-/// What was charged in the current period of [`RATE_WINDOW_MS`] and in the one before.
+/// The costs that were charged in the current period of [`RATE_WINDOW_MS`] and in the previous one. They are
+/// used only to report rates.
 #[derive(Debug, Default)]
 struct Recent {
     period: u64,
@@ -97,13 +105,14 @@ struct Used {
     bytes: UsedUntil,
 }
 
-/// What one subject of a limit uses.
+/// Measures the use by one subject of a limit.
 #[derive(Debug)]
 pub struct Meter {
-    /// The limit.
+    /// The limit that this meter enforces.
     pub rule: Arc<Rule>,
-    /// The subject, for people.
+    /// The name of the subject, for logs.
     pub who: String,
+    /// The number of connections that currently count toward this subject.
     pub connections: AtomicU64,
     used: Mutex<Used>,
 }
@@ -114,7 +123,8 @@ impl Meter {
         Arc::new(Meter { rule, who, connections, used: Mutex::default() })
     }
 
-    /// How long a request of this cost has to wait.
+    /// Returns how long a request with this cost has to wait. Only the rates that the request uses are
+    /// considered.
     pub fn wait(&self, cost: &Cost, now: Instant) -> Duration {
         let used = self.used.lock();
         let rates = [(cost.reads, &used.reads), (cost.writes, &used.writes), (cost.bytes, &used.bytes)];
@@ -122,14 +132,15 @@ impl Meter {
         waits.max().unwrap_or_default()
     }
 
-    /// Whether the whole allowance is available, so that a new meter would behave the same.
+    /// Returns whether the whole allowance is available, so that a new meter would behave the same as this
+    /// one.
     pub fn is_rested(&self, now: Instant) -> bool {
         let used = self.used.lock();
         let latest = used.reads.0.max(used.writes.0).max(used.bytes.0);
         latest.millis() <= now.millis().saturating_sub(BURST_MS)
     }
 
-    /// The use per second in the last complete period.
+    /// Returns the use per second during the last complete period.
     pub fn rates(&self, now: Instant) -> Cost {
         let recent = &mut self.used.lock().recent;
         recent.advance(now);
@@ -138,7 +149,7 @@ impl Meter {
         Cost { reads: rate(reads), writes: rate(writes), bytes: rate(bytes) }
     }
 
-    /// It goes on, now or later.
+    /// Charges a request that will proceed, either now or after its wait.
     pub fn charge(&self, cost: &Cost, now: Instant) {
         let figures = &self.rule.limit.figures;
         let mut used = self.used.lock();
@@ -149,7 +160,8 @@ impl Meter {
         used.reads.add(cost.reads, figures.reads, now);
         used.writes.add(cost.writes, figures.writes, now);
         used.bytes.add(cost.bytes, figures.bytes, now);
-        // The size of a reply is not known in advance. One large reply must not block the subject for minutes.
+        // The size of a reply is not known in advance, so it is charged afterwards. Cap the resulting debt,
+        // so that one large reply cannot block the subject for minutes.
         let latest = now + Duration::from_millis(RESERVED_AHEAD_MS);
         used.bytes.0 = used.bytes.0.min(latest);
     }
@@ -165,7 +177,7 @@ mod tests {
         Meter::new(&Rule::new(Limit { name: "a".to_owned(), subject, figures }), "sasl:x".to_owned())
     }
 
-    /// Requests that go on at once, one after the other.
+    /// Charges requests until one has to wait, and returns how many passed without waiting (at most 10,000).
     fn at_once(meter: &Meter, cost: &Cost, now: Instant) -> u32 {
         let mut passed = 0;
         while meter.wait(cost, now).is_zero() && passed < 10_000 {
@@ -181,7 +193,7 @@ mod tests {
         let (write, read) = (Cost { writes: 1, ..Cost::default() }, Cost { reads: 1, ..Cost::default() });
         let at = Instant::from_millis;
         assert_eq!(at_once(&meter, &write, at(60_000)), 51);
-        assert_eq!(at_once(&meter, &read, at(60_000)), 10_000, "nobody limits reads");
+        assert_eq!(at_once(&meter, &read, at(60_000)), 10_000, "reads are not limited");
         assert_eq!(meter.wait(&write, at(60_000)), Duration::from_millis(20));
         assert_eq!(at_once(&meter, &write, at(60_100)), 5);
         assert_eq!(at_once(&meter, &write, at(90_000)), 51, "no more than a second is saved up");

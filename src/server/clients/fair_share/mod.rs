@@ -1,20 +1,21 @@
-//! Fair shares: no client takes the server from the others (`limit.<name>.*`).
+//! Per-client limits (`limit.<name>.*`), which prevent one client from monopolizing the server.
 //!
-//! A request that exceeds a rate waits in a queue of its connection. A rate never causes an error.
+//! A request that exceeds a rate limit waits in a queue that belongs to its connection. Exceeding a rate
+//! never causes an error.
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | [`rules`] | the limits in force, and who falls under which |
-//! | [`meter`] | what one subject of a limit has used |
-//! | [`client`] | a connection and its requests that wait |
-//! | [`keep_alive`] | the session of a connection whose requests wait |
-//! | [`executor`] | the thread of connections that are over a limit |
-//! | [`request`] | what a request asks of the server |
-//! | [`watches`] | the limit on the watches of a connection |
+//! | [`rules`] | the active limits, and which of them apply to a client or a path |
+//! | [`meter`] | measures the use by one subject (an identity or a path) of a limit |
+//! | [`client`] | the state of one connection, including its queued requests |
+//! | [`keep_alive`] | keeps a session alive while its requests are queued |
+//! | [`executor`] | the thread that serves connections that are over a limit |
+//! | [`request`] | computes the cost of a request |
+//! | [`watches`] | limits the number of watches of a connection |
 //!
 //! # Invariants
 //!
-//! * Where no limit is set, a request costs one look at a flag.
+//! * If no limit has been configured, the only cost for a request is reading one flag.
 //! * Only the requests of a client that is over a limit wait. Pings and SASL requests skip the queue.
 
 pub mod client;
@@ -40,34 +41,34 @@ use client::Client;
 use executor::OverLimitExecutor;
 use rules::Rules;
 
-/// Parts of the table of connections, so that threads seldom meet.
+/// The number of shards of the connection table. Sharding reduces lock contention between threads.
 const PARTS: usize = 64;
 
 /// The position of a connection in the schedule.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Due {
     at: Instant,
-    /// Shuffles connections that are due together. The first of them gets most of a rate that they share, so a fixed
-    /// order would always favour the same connection.
+    /// A pseudo-random tie-breaker for connections that are due at the same time. If they share a rate, the
+    /// first one gets most of it, so a fixed order would always favour the same connection.
     rank: u64,
     conn: ConnId,
 }
 
-/// Limits, and the connections that they are held against.
+/// The active limits, and the state of the connections that are checked against them.
 pub struct FairShare {
     is_on: AtomicBool,
     rules: RwLock<Arc<Rules>>,
     clients: [Mutex<HashMap<ConnId, Arc<Client>>>; PARTS],
-    /// Connections with requests that wait, by when the first one is due.
+    /// The connections that have queued requests, ordered by the time at which each queue is next processed.
     due: Mutex<BTreeMap<Due, Arc<Conn>>>,
-    /// Something is due earlier than before.
+    /// Notified when a newly scheduled connection is due before all others.
     earlier: Notify,
-    /// Started when the first request has to wait.
+    /// The thread for connections that are over a limit. It is started when a request has to wait for the
+    /// first time.
     pub executor: OnceLock<OverLimitExecutor>,
 }
 
 impl FairShare {
-    /// These limits.
     pub fn new(limits: &[Limit]) -> FairShare {
         FairShare {
             is_on: AtomicBool::new(!limits.is_empty()),
@@ -79,9 +80,13 @@ impl FairShare {
         }
     }
 
-    /// Other limits from now on. Once there were some, requests may wait: from then on each is looked at.
+    /// Replaces the limits after a reload.
+    ///
+    /// Once any limit has been configured, [`FairShare::is_on`] stays true even if all limits are removed.
+    /// Requests may still be queued, and later requests must not overtake them.
     pub fn adopt(&self, limits: &[Limit]) {
         let mut rules = self.rules.write();
+        // New rules start with fresh meters, so keep the current ones if nothing has changed.
         if !rules.all.iter().map(|rule| &rule.limit).eq(limits) {
             *rules = Arc::new(Rules::new(limits));
         }
@@ -90,13 +95,13 @@ impl FairShare {
         }
     }
 
-    /// Is anybody limited, or was?
+    /// Returns whether any limit has been configured since the server started.
     #[inline]
     pub fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// The limits in force.
+    /// Returns the active limits.
     pub fn rules(&self) -> Arc<Rules> {
         Arc::clone(&self.rules.read())
     }
@@ -105,22 +110,22 @@ impl FairShare {
         &self.clients[conn.0 as usize % PARTS]
     }
 
-    /// A connection; it is known from now on.
+    /// Returns the state of a connection, creating it if necessary.
     pub fn client(&self, conn: ConnId) -> Arc<Client> {
         Arc::clone(self.part(conn).lock().entry(conn).or_default())
     }
 
-    /// A connection that has asked for something before.
+    /// Returns the state of a connection if it has any, without creating it.
     pub fn known(&self, conn: ConnId) -> Option<Arc<Client>> {
         self.part(conn).lock().get(&conn).cloned()
     }
 
-    /// Removes a connection that has ended, and returns it.
+    /// Removes and returns the state of a connection that has closed.
     pub fn forget(&self, conn: ConnId) -> Option<Arc<Client>> {
         self.part(conn).lock().remove(&conn)
     }
 
-    /// Somebody has to look after the requests of a connection then.
+    /// Schedules the queue of a connection to be processed at the time `at`.
     pub fn schedule(&self, at: Instant, conn: &Arc<Conn>) {
         let rank = BuildHasherDefault::<DefaultHasher>::default().hash_one((at, conn.id));
         let key = Due { at, rank, conn: conn.id };
@@ -131,17 +136,17 @@ impl FairShare {
         }
     }
 
-    /// When to look again.
+    /// Returns the earliest time at which a queue is due to be processed.
     pub fn next_due(&self) -> Option<Instant> {
         self.due.lock().first_key_value().map(|(first, _)| first.at)
     }
 
-    /// Returns when something is due earlier than [`FairShare::next_due`] said.
+    /// Waits until a connection is scheduled earlier than the time that [`FairShare::next_due`] returned.
     pub async fn is_earlier(&self) {
         self.earlier.notified().await;
     }
 
-    /// The next connection with requests that are due.
+    /// Removes the next connection that is due from the schedule, and returns it.
     pub fn take_due(&self, now: Instant) -> Option<Arc<Conn>> {
         let mut due = self.due.lock();
         let first = due.first_entry().filter(|first| first.key().at <= now)?;

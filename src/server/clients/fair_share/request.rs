@@ -1,7 +1,8 @@
-//! What a request asks of the server.
+//! Determines what a request costs and which watches it may set.
 //!
-//! Requests are judged as the node's decoder reads them, never by their raw bytes: the two must not disagree about an
-//! unusual encoding. A request that cannot be decoded sets no watch, and the node refuses it.
+//! Requests are parsed with the node's own decoder rather than by inspecting raw bytes, so that the limits
+//! and the node cannot disagree about an unusual encoding. A request that cannot be decoded sets no watch,
+//! and the node refuses it.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
@@ -11,30 +12,33 @@ use super::watches::NewWatches;
 use crate::proto::{AddWatchMode, OpCode, Request, RequestHeader};
 use crate::watch::WatchKind;
 
-/// What one request asks.
+/// The resources that one request uses.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Asked {
-    /// For its client.
+    /// The cost that is charged to the client.
     pub cost: Cost,
-    /// For the znodes that it is about; empty unless somebody wants to know.
+    /// The cost that is charged to each path that the request refers to. This is empty unless there are
+    /// limits on paths.
     pub paths: Vec<(String, Cost)>,
-    /// The watches that it may set.
+    /// The watches that the request may set.
     pub watches: Option<NewWatches>,
 }
 
-/// The operation of a frame.
+/// Returns the opcode of a frame, or `None` if the header is incomplete or the opcode is unknown.
 pub fn operation(body: &[u8]) -> Option<OpCode> {
     RequestHeader::split(body).and_then(|(header, _)| OpCode::from_number(header.op))
 }
 
-/// Whether a request is exempt from all limits, because it keeps a session alive, ends it, or authenticates.
+/// Returns whether a request is exempt from all limits, because it keeps a session alive, ends it, or
+/// concerns authentication.
 pub fn is_free(op: Option<OpCode>) -> bool {
     use OpCode::{Auth, CloseSession, Ping, Sasl, WhoAmI};
     matches!(op, Some(Auth | CloseSession | Ping | Sasl | WhoAmI))
 }
 
-/// What a frame asks, with its paths if limits of paths are in force.
+/// Computes the demand of a frame. The costs for paths are included only if `with_paths` is set.
 pub fn asked(body: &[u8], with_paths: bool) -> Asked {
+    // The four additional bytes are the frame's length prefix.
     let bytes = body.len() as u64 + 4;
     let read = Cost { reads: 1, bytes, ..Cost::default() };
     let known = RequestHeader::split(body).and_then(|(h, record)| Some((OpCode::from_number(h.op)?, record)));
@@ -42,9 +46,10 @@ pub fn asked(body: &[u8], with_paths: bool) -> Asked {
     if matches!(op, OpCode::Multi | OpCode::MultiRead) {
         return of_multi(op, record, bytes, with_paths);
     }
+    // A sync is ordered like a write, but it changes nothing, so it counts as a read.
     let writes = op.is_ordered() && op != OpCode::Sync;
     let cost = if writes { Cost { writes: 1, bytes, ..Cost::default() } } else { read };
-    // Decoding a write allocates its ACL, and only the limit of a path needs the result.
+    // Decoding a write allocates its ACL. Skip that unless the path is needed for a limit on paths.
     let request = if writes && !with_paths { None } else { Request::of_record(op, record) };
     let path = request.as_ref().and_then(Request::path).filter(|_| with_paths);
     Asked {
@@ -55,7 +60,8 @@ pub fn asked(body: &[u8], with_paths: bool) -> Asked {
 }
 
 fn new_watches(request: &Request<'_>) -> Option<NewWatches> {
-    // The keys are secret, so a client cannot make two watches count as one.
+    // The hasher has a random secret key, so a client cannot choose two paths that collide and count as one
+    // watch.
     static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
     let set = |entries, kind: WatchKind, path: &str| NewWatches::Set {
         entries,
@@ -81,7 +87,8 @@ fn new_watches(request: &Request<'_>) -> Option<NewWatches> {
     }
 }
 
-/// Each part of a multi counts as if it had come alone. The node ignores watch flags in a multi.
+/// Computes the demand of a multi. Each operation counts as if it had been sent separately. A multi sets no
+/// watches, because the node ignores watch flags in it.
 fn of_multi(op: OpCode, record: &[u8], bytes: u64, with_paths: bool) -> Asked {
     let parts = match Request::of_record(op, record) {
         Some(Request::Multi(parts) | Request::MultiRead(parts)) => parts,

@@ -1,10 +1,11 @@
-//! The limits in force, and which of them a client or a path falls under.
+//! The set of active limits, and the lookup of the meters that apply to a client or a path.
 //!
 //! # Invariants
 //!
-//! * Whoever has proven to be a super user falls under none: no limit locks out who has to repair it.
-//! * A subject that is in use has one [`Meter`], whichever connection asks. The meter outlives the subject's
-//!   last connection until its allowance is full again, so reconnecting does not clear a debt.
+//! * No limit applies to a client that has authenticated as a superuser, so a bad limit cannot lock out the
+//!   administrator who has to fix it.
+//! * All connections of a subject share one [`Meter`]. The meter outlives the subject's last connection until
+//!   its allowance is full again, so reconnecting does not clear a debt.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,23 +19,26 @@ use crate::os::clock;
 use crate::types::Id;
 use crate::types::path::is_at_or_below;
 
-/// Subjects for which a table is looked through for those that are gone.
+/// The minimum number of meters at which the table is swept for meters that are no longer needed.
 const LOOKED_THROUGH_FROM: usize = 1024;
 
-/// The limits in force.
+/// The set of active limits, with their meters.
 #[derive(Debug, Default)]
 pub struct Rules {
-    /// All of them, in the order of their names.
+    /// All limits, sorted by name.
     pub all: Vec<Arc<Rule>>,
-    /// Meters of those with one subject, by the place in `all`.
+    /// The meter of each limit that has a single subject, at the same index as in `all`. The entry is `None`
+    /// for other limits.
     one: Vec<Option<Arc<Meter>>>,
-    /// Meters of those with many.
+    /// The meters of the limits that give each identity its own allowance.
     each: Mutex<Table>,
 }
 
+/// Meters that are created on demand, keyed by the index of the limit and by the identity.
 #[derive(Debug, Default)]
 struct Table {
     meters: HashMap<(usize, Id), Arc<Meter>>,
+    /// The table size at which the next sweep takes place.
     look_at: usize,
 }
 
@@ -45,7 +49,9 @@ impl Table {
         }
         if self.meters.len() >= self.look_at.max(LOOKED_THROUGH_FROM) {
             let now = clock::mono();
+            // Keep the meters that a connection still refers to, and those whose allowance is not full yet.
             self.meters.retain(|_, meter| Arc::strong_count(meter) > 1 || !meter.is_rested(now));
+            // Waiting until the table has doubled keeps the amortized cost of sweeping constant.
             self.look_at = self.meters.len() * 2;
         }
         let meter = Meter::new(rule, held.to_string());
@@ -55,7 +61,7 @@ impl Table {
 }
 
 impl Rules {
-    /// These limits.
+    /// Activates `limits`, with a full allowance for every subject.
     pub fn new(limits: &[Limit]) -> Rules {
         let all: Vec<Arc<Rule>> = limits.iter().cloned().map(Rule::new).collect();
         let one = all.iter().map(|rule| match &rule.limit.subject {
@@ -66,7 +72,7 @@ impl Rules {
         Rules { one: one.collect(), all, each: Mutex::default() }
     }
 
-    /// Meters of whoever has proven these identities.
+    /// Returns the meters that apply to a client with these identities.
     pub fn of_client(&self, identities: &Identities, providers: &Providers) -> Vec<Arc<Meter>> {
         if is_super(identities) {
             return Vec::new();
@@ -91,17 +97,17 @@ impl Rules {
         meters
     }
 
-    /// The meters of all subjects.
+    /// Returns the meters of all subjects.
     pub fn meters(&self) -> Vec<Arc<Meter>> {
         self.one.iter().flatten().chain(self.each.lock().meters.values()).cloned().collect()
     }
 
-    /// Is any of them about paths?
+    /// Returns whether any limit applies to a path.
     pub fn has_paths(&self) -> bool {
         self.all.iter().any(|rule| matches!(rule.limit.subject, Subject::Path(_)))
     }
 
-    /// Meters of what lies around a path.
+    /// Returns the meters of the limits that are set on `path` or on one of its ancestors.
     pub fn of_path<'a>(&'a self, path: &'a str) -> impl Iterator<Item = &'a Arc<Meter>> {
         self.one.iter().flatten().filter(move |meter| match &meter.rule.limit.subject {
             Subject::Path(top) => is_at_or_below(path, top),

@@ -1,40 +1,44 @@
-//! The limit on the watches of one connection.
+//! Enforces the limit on the number of watches of one connection.
 //!
-//! A read that follows a write of its connection sets its watch only after that write is committed. The watch table
-//! alone would therefore let a pipeline of such reads pass any limit. Requests in flight are counted as well, but they
-//! may fail or repeat a watch, so they are no reason to refuse: a request that might not fit waits until the earlier
-//! ones are answered, and is then judged by the table.
+//! If a read follows a write on the same connection, it sets its watch only after that write has been
+//! committed. Checking only the watch tables would therefore let a pipeline of such reads exceed any limit,
+//! so requests in flight are counted as well.
+//!
+//! A request in flight may fail or repeat an existing watch, however, so this count is only an upper bound
+//! and never causes a refusal. A request that might not fit waits until the earlier requests have been
+//! answered, and is then checked against the watch tables.
 
 use std::collections::HashSet;
 
 use crate::limits::RESTORED_WATCHES_FACTOR;
 
-/// The entries that a request may add to the watch tables. A persistent watch has one in each of the two tables.
+/// The entries that a request may add to the watch tables. A persistent watch counts twice, because it has an
+/// entry in both the data table and the child table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NewWatches {
     /// A read with the watch flag, or addWatch. Requests for the same watch have the same `key`.
     Set { entries: u64, key: u64 },
-    /// setWatches.
+    /// A setWatches request, with the number of entries that it restores.
     Restored(u64),
 }
 
 /// Whether a request's watches are within the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fit {
-    /// They are, whatever becomes of the requests in flight.
+    /// The watches fit, even if all requests in flight set their watches too.
     Yes,
-    /// That depends on the requests in flight.
+    /// The watches fit only if some of the requests in flight do not add a watch.
     Undecided,
-    /// They are not.
+    /// The watches do not fit, even without counting the requests in flight.
     No,
 }
 
-/// What the node knows about the watches of a connection.
+/// The current state of a connection's watches, as seen by the node.
 #[derive(Debug, Clone, Copy)]
 pub struct WatchUsage {
     /// Whether all earlier requests were answered before `registered` was read.
     pub is_idle: bool,
-    /// Entries in the watch tables.
+    /// The number of entries that the connection has in the watch tables.
     pub registered: u64,
 }
 
@@ -42,13 +46,15 @@ pub struct WatchUsage {
 #[derive(Debug, Default)]
 pub struct PendingWatches {
     entries: u64,
-    /// The watches that `entries` includes. Setting one of them again adds nothing.
+    /// The keys of the watches that are counted in `entries`. Setting one of these watches again adds
+    /// nothing.
     keys: HashSet<u64>,
 }
 
 impl PendingWatches {
-    /// Judges a request against `limit`.
+    /// Checks whether the watches of a request fit within `limit`.
     pub fn fit(&mut self, new: NewWatches, usage: WatchUsage, limit: u64) -> Fit {
+        // With no request in flight, every pending watch has either reached the tables or failed.
         if usage.is_idle {
             *self = PendingWatches::default();
         }

@@ -1,13 +1,17 @@
-//! What connections ask of the front: frames in, answers and hand-overs out.
+//! Implements [`Service`] for [`Front`]: processes the frames that arrive on client connections, and provides
+//! the replies to send.
+//!
+//! The per-client limits are applied in the sibling module `turns`.
 //!
 //! # Invariants
 //!
-//! * Reads are answered here, on the connection's own thread; everything else goes to the
-//!   core in the order in which it came, one hand-over a read of the socket.
-//! * Where a login is required, whoever has none takes a place among the unauthenticated before its session is
-//!   asked for.
-//! * A connection with requests under way is held back while the server has more than its share of
-//!   `globalOutstandingLimit` requests in process, or more than [`OUTSTANDING_BYTES`](crate::limits::OUTSTANDING_BYTES). Limits of single clients are in [`turns`](super::turns).
+//! * Reads are answered here, on the connection's own thread. All other requests go to the core in the order
+//!   in which they arrived, in one batch per read from the socket.
+//! * If authentication is required, an unauthenticated client takes a slot in `UnauthenticatedSessions`
+//!   before its session is requested from the core.
+//! * The server stops reading from a connection that has requests in flight while the outstanding requests of
+//!   all clients exceed either this server's share of `globalOutstandingLimit` or
+//!   [`OUTSTANDING_BYTES`](crate::limits::OUTSTANDING_BYTES).
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -43,11 +47,11 @@ use crate::types::{ConnId, Now};
 
 thread_local! {
     static FRAMES: Cell<u32> = const { Cell::new(0) };
-    /// The memory of the last hand-over, for the next one.
+    /// The allocation of the previous batch, kept for reuse by the next one.
     static BATCH: Cell<Vec<CoreMessage>> = const { Cell::new(Vec::new()) };
 }
 
-/// True once in [`READ_SAMPLE`] frames of a thread.
+/// Counts a frame, and returns true for one in every [`READ_SAMPLE`] frames on this thread.
 #[inline]
 fn is_sample() -> bool {
     FRAMES.with(|count| {
@@ -58,12 +62,15 @@ fn is_sample() -> bool {
 }
 
 impl Front {
+    /// Returns the audit log if auditing is required. Messages for the core then have to be submitted through
+    /// it.
     #[inline]
     fn required_audit(&self) -> Option<&Audit> {
         self.hold.as_ref().and(self.audit.as_ref())
     }
 
-    /// The state of a member of an ensemble, whose output needs a lease. A standalone server saves reading the clock.
+    /// Returns the shared state if this server is an ensemble member, which needs a lease to send to its
+    /// clients. Returns `None` on a standalone server, which can therefore skip reading the clock.
     #[inline]
     fn leased(&self) -> Option<&Shared> {
         self.serving.get().filter(|serving| serving.ensemble.is_some()).map(|serving| &*serving.shared)
@@ -91,12 +98,13 @@ impl Front {
         answer
     }
 
-    /// Does the throttle let this connect request pass?
+    /// Consults the connection throttle, and returns whether it admits this connect request.
     fn passes(&self, body: &[u8], now: Now) -> bool {
         let Some(throttle) = &self.throttle else {
             self.count(NetEvent::Admitted { deficit: 0 });
             return true;
         };
+        // The throttle has different weights for local sessions, global sessions and resumed sessions.
         let kind = match ConnectRequest::decode(body).map(|r| r.session_id) {
             Ok(0) | Err(_) if self.local_sessions => ConnectKind::Local,
             Ok(0) | Err(_) => ConnectKind::Global,
@@ -110,6 +118,8 @@ impl Front {
         passes
     }
 
+    /// Processes one frame without applying per-client limits. The frame is answered immediately, added to
+    /// `batch` for the core, or passed to the SASL authenticator.
     #[inline]
     pub(super) fn hand_on(
         &self,
@@ -121,9 +131,12 @@ impl Front {
         let Some(serving) = self.serving_for(conn) else {
             return Verdict::Close(CloseReason::NotServing);
         };
+        // A large listing is encoded in several steps, and other connections get to run between them.
         if !prepare(&serving.shared, conn, body) {
             return Verdict::Later;
         }
+        // `None` means that no budget is configured, and `Some(None)` that the budget has no room for this
+        // request.
         let guard = match self.large.as_ref().map(|large| large.take(body.len())) {
             Some(None) => {
                 self.count(NetEvent::LargeRejected);
@@ -146,6 +159,8 @@ impl Front {
                     *batch = BATCH.take();
                 }
                 batch.push(CoreMessage::Input(input));
+                // Send the reservation to the core as well, so that it is not released while the request is
+                // still queued.
                 batch.extend(guard.map(|guard| CoreMessage::Large(Arc::clone(conn), guard)));
                 Verdict::Taken
             }
@@ -163,7 +178,8 @@ impl Front {
         }
     }
 
-    /// Whether the next request of a connection has to wait, for a reason other than a limit of its own.
+    /// Returns whether the next request of a connection has to wait for a reason other than a per-client
+    /// limit.
     #[inline]
     pub(super) fn must_hold(&self, conn: &Conn) -> bool {
         match conn.phase() {
@@ -172,12 +188,15 @@ impl Front {
             Phase::Established if conn.is_logging_in() || conn.awaits_long_answer() => true,
             Phase::Established => {
                 let limit = || self.outstanding_limit.load(Relaxed);
+                // A connection with nothing in flight may always send one request, so that an overloaded
+                // server does not starve any client.
                 conn.in_flight() > 0 && self.present().is_some_and(|s| s.shared.is_full(limit()))
             }
         }
     }
 
-    /// A frame; on a member of an ensemble one of many reads is timed.
+    /// Accepts a frame. On an ensemble member, a sample of the reads is timed for the
+    /// `read_final_proc_time_ms` metric.
     #[inline]
     fn accept_timed(&self, shared: &Arc<Shared>, conn: &Arc<Conn>, body: &[u8], now: Now) -> Accepted {
         if self.ensemble_status().is_none() || !is_sample() {
@@ -192,7 +211,8 @@ impl Front {
         accepted
     }
 
-    /// A frame of somebody who has not logged in, where a login is required.
+    /// Accepts a frame from a client that has not authenticated yet, on a server that requires
+    /// authentication.
     fn accept_unproven(
         &self,
         unauthenticated: &UnauthenticatedSessions,
@@ -211,6 +231,7 @@ impl Front {
             return Accepted::Finish;
         }
         let accepted = accept(shared, conn, body, now.mono, now, false);
+        // The client may be authenticated by now, for example if this frame was an addauth request.
         if is_proven(shared, conn) {
             unauthenticated.proven(conn);
         }
@@ -279,6 +300,7 @@ impl Service for Front {
 
     #[inline]
     fn request(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> Verdict {
+        // This connection has spent a lot of time on ACL checks, so let other connections run first.
         if conn.renew_spent_acl_budget() {
             return Verdict::Later;
         }
@@ -294,6 +316,8 @@ impl Service for Front {
                 return audit.submit(batch, &serving.core);
             }
             match &serving.short {
+                // The fast path may run the core loop on this thread, which must not happen on the
+                // low-priority over-limit thread.
                 Some(short) if batch.len() == 1 && !OverLimitExecutor::is_current() => {
                     batch.drain(..).for_each(|message| short.submit(message))
                 }
@@ -355,10 +379,11 @@ impl Service for Front {
                     client.answered(into.len());
                 }
                 if taken.more {
-                    conn.touch(clock::mono()); // it reads a long answer, and its pings wait behind it
+                    conn.touch(clock::mono()); // The client's pings wait while it reads a long reply.
                 }
                 Outgoing { close_after: taken.close_after, held: false, more: taken.more }
             }
+            // The output is held back, either for its audit records or for lack of a lease.
             None => Outgoing { close_after: false, held: true, more: false },
         }
     }
@@ -396,12 +421,14 @@ impl Service for Front {
         if let Some(unauthenticated) = &self.unauthenticated {
             unauthenticated.gone(conn, clock::mono());
         }
+        // A connection that never sent a connect request is unknown to the core.
         if conn.phase() != Phase::Fresh
             && let Some(serving) = self.present()
         {
             let gone = CoreMessage::Input(Input::Gone { conn: Arc::clone(conn) });
             match self.required_audit() {
-                // This must not overtake the connection's writes, which may be waiting for their records.
+                // This message must not overtake the connection's writes, which may still be waiting for
+                // their audit records.
                 Some(audit) => audit.submit(vec![gone], &serving.core),
                 None => drop(serving.core.push(gone)),
             }

@@ -1,10 +1,15 @@
-//! Requests where limits are set: each proceeds at once or waits for its turn. Only watches can be refused.
+//! Applies the per-client limits to incoming requests.
+//!
+//! Each request either proceeds immediately or waits in its connection's queue, from which a release loop
+//! passes it on when its turn comes. The only requests that can be refused are those that set watches.
 //!
 //! # Invariants
 //!
-//! * Requests of a connection reach the node in the order in which they came. Whoever hands one on holds the
-//!   connection's [`State`], and has submitted what came before.
-//! * Answers leave while the state is held, on the same thread: what they need of a [`Client`] is atomic.
+//! * The requests of a connection reach the node in the order in which they arrived. To ensure this, a thread
+//!   passes on a request only while it holds the lock on the connection's [`ClientState`], and only after all
+//!   earlier requests have been submitted or added to the same batch.
+//! * Replies may be sent by a thread that is holding that lock. The code that sends replies must therefore
+//!   use only the atomic fields of a [`LimitedClient`], or it would deadlock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,19 +31,20 @@ use crate::server::clients::fair_share::watches::WatchUsage;
 use crate::server::runtime::CoreMessage;
 use crate::types::{Instant, Now};
 
-/// Longest time without a look at what is due.
+/// How long the release loop sleeps when no connection is scheduled.
 const IDLE: Duration = Duration::from_secs(3600);
 
-/// Why the oldest request of a queue was not passed on.
+/// The reason why the oldest request in a queue was not passed on.
 enum Blocked {
-    /// It can be tried again at this time.
+    /// The request can be tried again at this time.
     Until(Instant),
     /// The connection has to be closed.
     Closed,
 }
 
 impl Front {
-    /// Is there room for one more connection of this client? Asked before it gets a session.
+    /// Counts a new connection toward its client's limits, and returns whether it is within them. This is
+    /// called before the connection gets a session.
     pub(super) fn may_connect(&self, conn: &Arc<Conn>, now: Now) -> bool {
         let client = self.fair_share.client(conn.id);
         let mut state = client.lock();
@@ -46,7 +52,8 @@ impl Front {
         self.counts(&mut state, conn, now, true)
     }
 
-    /// Finds the limits of who the client is by now; false if it is one connection too many.
+    /// Updates the connection's meters to match its current identities. Returns false if the connection
+    /// exceeds a limit on the number of connections.
     fn counts(&self, state: &mut State, conn: &Arc<Conn>, now: Now, connects: bool) -> bool {
         let Some(serving) = self.serving_for(conn) else { return true };
         let providers = &serving.shared.config().providers;
@@ -54,11 +61,12 @@ impl Front {
         let Err(meter) = state.count_for(&rules, conn.identities(), providers, connects) else {
             return true;
         };
-        meter.rule.met(&meter.who, "a connection more than it may have is closed", true, now.mono);
+        meter.rule.met(&meter.who, "closing a connection, because its client has reached its limit on connections", true, now.mono);
         false
     }
 
-    /// A request of a client while limits are in force.
+    /// Processes a request while per-client limits are active. The request is either dispatched immediately
+    /// or queued.
     pub(super) fn hand_on_in_turn(
         &self,
         conn: &Arc<Conn>,
@@ -69,6 +77,7 @@ impl Front {
         let client = self.fair_share.client(conn.id);
         let mut state = client.lock();
         state.keep_alive.heard(now.mono);
+        // Pings and SASL requests skip the queue.
         if matches!(request::operation(body), Some(OpCode::Ping | OpCode::Sasl)) {
             state.keep_alive.replied(now.mono);
             drop(state);
@@ -78,10 +87,14 @@ impl Front {
             match self.turn(&client, &mut state, conn, body, now) {
                 Err(why) => return Verdict::Close(why),
                 Ok(Turn::Now) => return self.pass_on(&mut state, conn, body, now, batch),
+                // The request is queued below, and the release loop acts on the decision.
                 Ok(Turn::NotBefore(_) | Turn::Refused | Turn::Disconnect) => {}
             }
         }
+        // Submit the earlier requests before queueing this one. Otherwise the release loop, which runs on
+        // another thread, could pass it to the core ahead of them.
         self.submit(std::mem::take(batch));
+        // A queued request still counts as a sign of life from the client.
         conn.touch(now.mono);
         client.push(&mut state, body, now.mono);
         if !std::mem::replace(&mut state.is_scheduled, true) {
@@ -103,9 +116,10 @@ impl Front {
             return Ok(turn);
         }
         let op = request::operation(body);
+        // A client may always close its session, even if it has too many connections.
         if op != Some(OpCode::CloseSession) && !self.counts(state, conn, now, false) {
             turn_away(conn);
-            return Err(CloseReason::Ended("more connections than its limit allows"));
+            return Err(CloseReason::Ended("the client has more connections than its limit allows"));
         }
         if request::is_free(op) {
             return Ok(Turn::Now);
@@ -115,14 +129,14 @@ impl Front {
     }
 
     fn watch_usage(&self, conn: &Conn) -> WatchUsage {
-        // A request sets its watch before it is answered. In the other order, a request that completes between the two
-        // reads would be missing from both.
+        // Read `in_flight` before the watch count. A request sets its watch before it is answered, so with
+        // the opposite order, a request that completed between the two reads would be missing from both.
         let is_idle = conn.in_flight() == 0;
         let registered = self.shared().map_or(0, |shared| shared.with_watches(|all| all.count_of(conn.id)));
         WatchUsage { is_idle, registered: registered as u64 }
     }
 
-    /// Passes on a request whose turn has come.
+    /// Dispatches a request whose turn has come.
     fn pass_on(
         &self,
         state: &mut State,
@@ -132,13 +146,16 @@ impl Front {
         batch: &mut Vec<CoreMessage>,
     ) -> Verdict {
         let verdict = self.hand_on(conn, body, now, batch);
+        // After `Later` the same request is offered again. Keep its decision, so that it is not charged
+        // twice.
         if !matches!(verdict, Verdict::Later) {
             state.passed_on(now.mono);
         }
         verdict
     }
 
-    /// Has the node refuse a request for a watch, so that the error keeps its position among the replies.
+    /// Refuses a request that would set too many watches. The node produces the error, so that it keeps its
+    /// position among the connection's replies.
     fn refuse(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
         let Some(serving) = self.serving_for(conn) else { return };
         match accept(&serving.shared, conn, body, now.mono, now, true) {
@@ -148,8 +165,10 @@ impl Front {
         }
     }
 
-    /// Drops the queue of a connection that has ended. If the client gave up waiting for the reply to its close
-    /// request, as the C client soon does, the session is still closed and its locks are released at once.
+    /// Drops the queue of a connection that has closed.
+    ///
+    /// A queued closeSession request is still executed, so that the session's locks are released immediately.
+    /// This matters for the C client, which waits only briefly for the reply before it disconnects.
     pub(super) fn drop_queue(&self, conn: &Arc<Conn>) {
         let Some(client) = self.fair_share.forget(conn.id) else { return };
         let mut state = client.lock();
@@ -161,20 +180,23 @@ impl Front {
         client.forget_waiting(&mut state);
     }
 
-    /// Hands on requests whose turn has come, for as long as the server runs.
+    /// Releases queued requests when their turn comes. This runs for as long as the server does.
     pub async fn release_delayed(self: Arc<Self>) {
+        // Start the over-limit thread only when the first request has been queued.
         self.fair_share.is_earlier().await;
         match OverLimitExecutor::start() {
             Ok(executor) => {
                 let executor = self.fair_share.executor.get_or_init(|| executor);
-                // The set ends the loop when this task is aborted.
+                // Dropping the `JoinSet` aborts the release loop, so the loop stops when this task is
+                // aborted.
                 let mut task = JoinSet::new();
                 task.spawn_on(Arc::clone(&self).release_loop(), executor.handle());
                 task.join_all().await;
             }
             Err(e) => {
                 warn!(
-                    "clients over a limit share the threads of others: {e}; raise the limit of threads (TasksMax)"
+                    "cannot start the thread for clients that are over a limit: {e}; they will share \
+                     threads with other clients: raise the thread limit (TasksMax)"
                 );
                 self.release_loop().await;
             }
@@ -185,7 +207,8 @@ impl Front {
         loop {
             let pause = self.fair_share.next_due().map_or(IDLE, |at| at.since(clock::mono()));
             if !pause.is_zero() {
-                // Whichever comes first: the time, or something that is due earlier.
+                // Sleep until the next connection is due, or until another one is scheduled for an earlier
+                // time.
                 let _ = tokio::time::timeout(pause, self.fair_share.is_earlier()).await;
             }
             while let Some(conn) = self.fair_share.take_due(clock::mono()) {
@@ -195,7 +218,8 @@ impl Front {
         }
     }
 
-    /// Passes on a batch of a connection's queued requests, keeps its session alive, and schedules the next visit.
+    /// Passes on a batch of a connection's queued requests, keeps its session alive, and schedules the queue
+    /// again if it is not empty.
     fn release(&self, conn: &Arc<Conn>) {
         let Some(client) = self.fair_share.known(conn.id) else { return };
         let Some(timeout) = self.session_timeout(conn) else { return };
@@ -204,6 +228,7 @@ impl Front {
         let mut state = client.lock();
         let next = match self.release_batch(&client, &mut state, conn, timeout, now, &mut batch) {
             Ok(()) => now.mono,
+            // Come back in time for the next keep-alive check, even if the request has to wait longer.
             Err(Blocked::Until(at)) => at.min(now.mono + KeepAlive::interval(timeout)),
             Err(Blocked::Closed) => {
                 client.forget_waiting(&mut state);
@@ -211,13 +236,15 @@ impl Front {
                 now.mono
             }
         };
+        // Submit while the state is still locked, so that a newly arriving request cannot overtake this
+        // batch.
         self.submit(batch);
         state.is_scheduled = state.has_waiting();
         if state.is_scheduled {
             self.fair_share.schedule(next, conn);
         }
         drop(state);
-        conn.wake(); // to send its replies, and to resume reading
+        conn.wake(); // Let the connection send its replies and resume reading.
     }
 
     fn release_batch(
@@ -229,7 +256,8 @@ impl Front {
         now: Now,
         batch: &mut Vec<CoreMessage>,
     ) -> Result<(), Blocked> {
-        // This comes first so that a client that does not read its replies is not kept alive.
+        // Check this before the keep-alive, so that a client that does not read its replies is not kept
+        // alive.
         self.check_backpressure(client, conn, now)?;
         match client.liveness(state, session_timeout, now.mono) {
             Liveness::Alive => {}
@@ -263,7 +291,8 @@ impl Front {
         now: Now,
         batch: &mut Vec<CoreMessage>,
     ) -> Result<(), Blocked> {
-        // The reply to addauth is sent at once. kazoo gives up its session if that reply overtakes earlier ones.
+        // The reply to addauth is sent immediately, so wait until all earlier requests have been answered.
+        // kazoo abandons its session if that reply overtakes earlier ones.
         if request::operation(body) == Some(OpCode::Auth) && conn.in_flight() > 0 {
             return Err(Blocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
         }
@@ -283,7 +312,7 @@ impl Front {
         }
     }
 
-    /// Queued requests are held back under the same conditions as requests that are still in the socket.
+    /// Holds back queued requests under the same conditions that stop the server from reading the socket.
     fn check_backpressure(&self, client: &Client, conn: &Conn, now: Now) -> Result<(), Blocked> {
         if self.must_hold(conn) || client.unsent() + conn.outgoing_len() >= OUTGOING_HIGH_WATER {
             return Err(Blocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
