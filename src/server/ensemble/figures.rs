@@ -1,10 +1,8 @@
-//! Metrics of a member's part in its ensemble: elections, syncs, proposals, commits.
+//! Metrics and recurring warnings about a member's part in the ensemble: elections, synchronization,
+//! proposals, commits, repairs and disk stalls.
 //!
-//! # Invariants
-//!
-//! * What is counted here happened at this member; what a leader counts of its learners is what it
-//!   sent them.
-//! * Times are those of the monotonic clock, in milliseconds.
+//! All counters describe events at this member. Durations are measured on the monotonic clock and recorded in
+//! milliseconds.
 
 use crate::types::ServerRole;
 use std::sync::Arc;
@@ -21,40 +19,41 @@ use crate::storage::LogReader;
 use crate::types::{Instant, Zxid};
 use crate::zab::sites::SiteStatus;
 
-/// How often the log is reminded of a stalled disk.
+/// Interval at which the warning about a stalled disk is repeated.
 const STALL_REMINDER: Duration = Duration::from_secs(30);
 
-/// How long a member that cannot vote looks for a leader before it reports that its repair makes no progress, and how
-/// often it repeats that.
+/// How long a member that needs repair may be without a leader before it logs a warning. The warning is
+/// repeated at the same interval.
 const REPAIR_REMINDER: Duration = Duration::from_secs(60);
 
-/// A disk that does not answer.
+/// A period in which the disk does not complete its operations.
 struct Stall {
     noticed: Instant,
     next_warning: Instant,
 }
 
-/// Counts what passes between a member and the world.
+/// Updates the ensemble metrics as the member changes roles and exchanges packets.
 pub struct Figures {
     metrics: Arc<Metrics>,
     role: ServerRole,
-    /// Since when nobody is served.
+    /// When the member stopped serving in a role. `None` while it serves.
     away: Option<Instant>,
-    /// Since when a leader is looked for.
+    /// When the current election began.
     looking: Option<Instant>,
-    /// Since when the present leader's history is learned, or its followers are waited for.
+    /// When the member began to synchronize with its leader or, if it is the leader, to wait for its
+    /// followers.
     syncing: Option<Instant>,
-    /// The last commit that was counted.
+    /// The last committed zxid that has been counted.
     committed: Zxid,
-    /// There are no data here that may be trusted.
+    /// Whether the member has no trustworthy data and must get a full copy from a leader.
     relearns: bool,
-    /// When the log was last told that no leader is there for the repair.
+    /// When the member last warned that there is no leader to repair it.
     repair_reminded: Option<Instant>,
     stall: Option<Stall>,
 }
 
 impl Figures {
-    /// A member that begins to look for a leader.
+    /// Creates the metrics of a member that starts its first election at `now`.
     pub fn new(metrics: Arc<Metrics>, now: Instant) -> Figures {
         metrics.looking_count.inc();
         let (away, looking) = (Some(now), Some(now));
@@ -72,7 +71,8 @@ impl Figures {
         }
     }
 
-    /// The role changed, or its service began.
+    /// Records a role change. A member reports each role twice: when the election is decided, and again when
+    /// it has synchronized and begins to serve.
     pub fn role(&mut self, change: &RoleChange, now: Instant) {
         let took = |since: Option<Instant>| since.map(|since| (now - since).as_millis() as u64);
         let metrics = &self.metrics;
@@ -80,19 +80,21 @@ impl Figures {
         match change.role {
             ServerRole::Stopped => (self.away, self.looking, self.syncing) = (None, None, None),
             ServerRole::Looking => {
-                // A read-only server's begin is no new election.
+                // Entering read-only mode is also reported as LOOKING, but it does not start a new election.
                 if self.looking.is_none() {
                     metrics.looking_count.inc();
                     (self.looking, self.syncing) = (Some(now), None);
                     self.away = self.away.or(Some(now));
                 }
             }
+            // The election is decided, and synchronization begins.
             _ if !change.serving => {
                 if let Some(ms) = took(self.looking.take()) {
                     metrics.election_time.record_ms(ms);
                     self.syncing = Some(now);
                 }
             }
+            // Synchronization is complete, and the member serves.
             role => {
                 if let Some(ms) = took(self.syncing.take()) {
                     match role {
@@ -111,7 +113,7 @@ impl Figures {
         }
     }
 
-    /// A packet of the leader, or of a learner, is handled.
+    /// Counts a packet received from the leader or from a learner.
     #[inline]
     pub fn received(&self, kind: PacketKind) {
         match (self.role, kind) {
@@ -126,7 +128,8 @@ impl Figures {
         }
     }
 
-    /// A transaction of so many bytes goes to the log: a proposal, where this member leads.
+    /// Records that a transaction of `bytes` bytes is appended to the log. On the leader, it counts as a
+    /// proposal.
     #[inline]
     pub fn logged(&self, bytes: usize) {
         if self.role == ServerRole::Leader {
@@ -135,13 +138,15 @@ impl Figures {
         }
     }
 
-    /// The state of both sites, after a batch.
+    /// Updates the gauges of a two-site ensemble. Called after each batch of the core loop.
     pub fn sites(&self, sites: &SiteStatus) {
         let (own, lag) = (&self.metrics.own, sites.lag.unwrap_or_default());
+        // The gauge still has its previous value, so the warning is logged only when the state changes.
         if sites.unconfirmed && own.site_unconfirmed.get() == 0 {
             warn!(
-                "this member does not vote: the other site does not answer and may have been promoted; restore the \
-                 connection, or run oxkeeper promote --force here if you know that it was not"
+                "this member is not voting because the other site does not answer and may have been \
+                 promoted; restore the connection or, if you are sure that the other site was not \
+                 promoted, run oxkeeper promote --force here"
             );
         }
         own.site_generation.set(sites.generation.number().into());
@@ -151,13 +156,15 @@ impl Figures {
         own.site_standby_away.set(sites.standby_away as u64);
     }
 
-    /// Does the member learn everything anew? True: it just did.
+    /// Records whether the member needs repair, and warns if the repair is stuck for lack of a leader.
+    /// Returns `true` if a repair has just completed.
     pub fn relearns(&mut self, relearns: bool) -> bool {
         if relearns && self.take_repair_reminder(clock::mono()) {
             warn!(
-                "this member is not being repaired: it has no data that it may trust, and the other members have elected \
-                 no leader. Start those that are down. If all members refused their files at the start because an older \
-                 snapshot was put into version-2, stop them and run oxkeeper restore --accept-older on each"
+                "this member is not being repaired: it has no trustworthy data, and the other members \
+                 have not elected a leader. Start any members that are down. If every member rejected \
+                 its files at startup because an older snapshot was copied into version-2, stop them \
+                 all and run oxkeeper restore --accept-older on each"
             );
         }
         if relearns == self.relearns {
@@ -166,12 +173,13 @@ impl Figures {
         self.relearns = relearns;
         self.metrics.own.relearning.set(u64::from(relearns));
         if !relearns {
-            info!("everything is learned anew from the leader: this member votes and counts again");
+            info!("repair complete: this member has resynchronized from the leader, and votes and counts \
+                 towards the quorum again");
         }
         !relearns
     }
 
-    /// Whether the search for a leader has lasted for another [`REPAIR_REMINDER`].
+    /// Returns `true` once for every [`REPAIR_REMINDER`] that the current election has lasted.
     fn take_repair_reminder(&mut self, now: Instant) -> bool {
         let Some(looking) = self.looking else { return false };
         let is_due = now.since(self.repair_reminded.map_or(looking, |at| at.max(looking))) >= REPAIR_REMINDER;
@@ -181,7 +189,8 @@ impl Figures {
         is_due
     }
 
-    /// Reports a disk that does not answer, for as long as that lasts.
+    /// Updates the `disk_stalled` gauge. Logs a warning periodically during a stall, and one line when it
+    /// ends.
     pub fn disk_stalled(&mut self, is_stalled: bool) {
         if is_stalled {
             let now = clock::mono();
@@ -190,35 +199,38 @@ impl Figures {
                 stall.next_warning = now + STALL_REMINDER;
                 self.metrics.own.disk_stalled.set(1);
                 warn!(
-                    "disk: a write has not been answered; this member acknowledges nothing and cannot become the leader \
-                     until it is: check the devices of dataDir and dataLogDir"
+                    "disk: a write has not completed; until it does, this member cannot acknowledge \
+                     transactions or become the leader: check the devices that hold dataDir and \
+                     dataLogDir"
                 );
             }
         } else if let Some(stall) = self.stall.take() {
             self.metrics.own.disk_stalled.set(0);
             info!(
-                "disk: it answers again, {} ms after the first warning",
+                "disk: responding again, {} ms after the first warning",
                 (clock::mono() - stall.noticed).as_millis()
             );
         }
     }
 
-    /// Whether the member refuses a leader that lacks committed transactions.
+    /// Records whether the member is refusing to follow a leader that lacks committed transactions.
     pub fn refuses_leader(&self, refuses: bool) {
         self.metrics.own.leader_refused.set(refuses.into());
     }
 
-    /// Counts the sets of damaged files that are kept. That lists directories: on a thread of its own.
+    /// Updates the number of damaged file sets that were moved aside. Counting them lists directories, so it
+    /// runs on a separate thread.
     pub fn count_damaged_sets<D: Disk>(&self, log: &LogReader<D>) {
         let (metrics, log) = (Arc::clone(&self.metrics), log.clone());
         let count = move || metrics.own.damaged_sets_kept.set(u64::from(log.damaged_sets()));
-        // Without a thread the next start counts them.
+        // If no thread can be spawned, the gauge is corrected at the next startup.
         let _ = std::thread::Builder::new().name("damaged sets".to_owned()).spawn(count);
     }
 
-    /// Everything up to here is committed.
+    /// Records that all transactions up to `upto` are committed. Only the leader counts commits.
     #[inline]
     pub fn committed(&mut self, upto: Zxid) {
+        // The counter of a zxid restarts in every epoch, so differences are meaningful only within one epoch.
         if self.role == ServerRole::Leader && upto.epoch() == self.committed.epoch() {
             let more = upto.counter().saturating_sub(self.committed.counter());
             if more > 0 {
@@ -263,7 +275,7 @@ mod tests {
         assert_eq!(metrics.looking_count.get(), 1);
         assert_eq!(metrics.learner_proposal_received_count.get(), 1);
         assert_eq!(metrics.learner_commit_received_count.get(), 1);
-        assert_eq!(metrics.proposal_count.get(), 0, "it follows");
+        assert_eq!(metrics.proposal_count.get(), 0, "a follower makes no proposals");
         figures.role(&change(ServerRole::Looking, false), at(400));
         assert_eq!(metrics.looking_count.get(), 2);
     }

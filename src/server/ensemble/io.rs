@@ -1,10 +1,11 @@
-//! What a member wants of the world beside its disk, carried out: notifications, connections,
-//! packets, and what its role means for clients.
+//! Executes the outputs of the member's state machine, other than disk operations: election notifications,
+//! peer connections, packets, new configurations and role changes.
 //!
 //! # Invariants
 //!
-//! * What goes to a link is handed over in the member's order.
-//! * Clients are let in only after the member serves, and are closed or held before it does anything else.
+//! * Packets are queued on a link in the order in which the member produced them.
+//! * Clients are admitted only after the member has reported that it serves. When it stops serving, their
+//!   connections are closed or held before any later output is executed.
 
 use crate::types::ServerRole;
 use std::sync::Arc;
@@ -29,40 +30,42 @@ use crate::server::ensemble::config_files::ConfigFiles;
 use crate::server::ensemble::kept_config::KeptConfig;
 use crate::storage::LogReader;
 
-/// The ways out of a member.
+/// Connects a member to the network, its clients, its configuration files and its metrics.
 pub struct MemberIo<D: Disk> {
-    /// Election and quorum connections; `None` when the server ends.
+    /// The election and quorum connections. `None` once the member has stopped during shutdown.
     pub net: Option<(ElectionNetwork, Links)>,
-    /// Where clients are.
+    /// The service that handles client connections.
     pub front: Arc<Front>,
-    /// What others are told of the role.
+    /// The member's status, published for other threads.
     pub status: Arc<EnsembleStatus>,
-    /// Who may log in as a member.
+    /// Authenticates other members.
     pub auth: Arc<PeerAuth>,
-    /// The configuration in force.
+    /// The active ensemble configuration.
     pub active: Arc<Ensemble>,
-    /// One that was proposed and is not in force yet.
+    /// A configuration that has been proposed but not yet committed.
     pub next: Option<Arc<Ensemble>>,
-    /// Where configurations are kept; `None` where the server runs without a zoo.cfg.
+    /// The configuration files next to `zoo.cfg`. `None` if reconfiguration is disabled or there is no
+    /// `zoo.cfg`.
     pub files: Option<ConfigFiles<D>>,
-    /// Where they are kept if they cannot be written there.
+    /// Stores a configuration that cannot be written next to `zoo.cfg`.
     pub kept: KeptConfig<D>,
-    /// A configuration could be kept nowhere: the member must not acknowledge it.
+    /// Set if a configuration could not be saved in either location. The member must then not acknowledge it,
+    /// so the core loop treats this as a fatal error.
     pub unkept: Option<String>,
-    /// Reads the log.
+    /// Reads the transaction log, to send parts of it to learners.
     pub log: LogReader<D>,
-    /// What is counted.
     pub figures: Figures,
-    /// Who learns from here.
+    /// Statistics about the connected learners.
     pub learners: Learners,
-    /// The server ends: with the last role all connections to members do.
+    /// Whether the server is shutting down. If so, all peer connections are closed as soon as the member has
+    /// stopped.
     pub ending: bool,
-    /// There is a second site: observers serve observers, too.
+    /// Whether a second site is configured. In that case observers also relay to other observers.
     pub has_sites: bool,
 }
 
 impl<D: Disk + Sync> MemberIo<D> {
-    /// Carries out one output; [`MemberOutput::Disk`] is the core loop's.
+    /// Executes one output. [`MemberOutput::Disk`] is ignored, because the core loop handles disk operations.
     pub fn carry_out(&mut self, output: MemberOutput) {
         match output {
             MemberOutput::Role(change) => self.role(&change),
@@ -76,7 +79,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
     }
 
-    /// What goes to other members.
+    /// Executes an output that concerns other members.
     fn tell(&mut self, output: MemberOutput) {
         let Some((election, links)) = &self.net else { return };
         match output {
@@ -97,6 +100,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
     }
 
+    /// Converts `item` for the link. Snapshots and log ranges become streams, which the link reads in chunks.
     fn out(&self, item: LinkItem) -> LinkOut {
         match item {
             LinkItem::Bytes(bytes) => LinkOut::Bytes(bytes),
@@ -108,11 +112,15 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
     }
 
+    /// Saves a configuration and starts using it. `active` is `true` if it is committed and `false` if it is
+    /// only proposed.
     fn new_config(&mut self, ensemble: Ensemble, active: bool) {
         self.keep(&ensemble, active);
         if active {
-            info!(version = %format_args!("{:x}", ensemble.version), "a configuration is in force");
+            info!(version = %format_args!("{:x}", ensemble.version), "a new ensemble configuration is active");
             self.status.ensemble_is(&ensemble);
+            // A proposed configuration stays relevant only if it is newer than the one that was just
+            // committed.
             let newer = |next: &Arc<Ensemble>| next.version > ensemble.version;
             self.next = self.next.take().filter(newer);
             self.follow_own_line(&ensemble);
@@ -123,7 +131,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         self.members();
     }
 
-    /// Ports are where the own server line says: a configuration that changes it moves them.
+    /// Moves the listening ports if `ensemble` changes the addresses in this member's `server.<id>` line.
     fn follow_own_line(&self, ensemble: &Ensemble) {
         let Ok(me) = u64::try_from(self.status.me.0) else { return };
         let (Some(own), before) = (ensemble.members.get(&me), self.active.members.get(&me)) else { return };
@@ -140,26 +148,28 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
     }
 
-    /// Writes what a configuration changes in files, elsewhere if it must be.
+    /// Saves a configuration next to `zoo.cfg` or, if that fails, in the fallback location. Sets `save_error`
+    /// if both fail.
     fn keep(&mut self, ensemble: &Ensemble, active: bool) {
         let Some(files) = &mut self.files else { return };
         let written = if active { files.committed(ensemble) } else { files.proposed(ensemble) };
         let Err(e) = written else {
             if let Err(e) = self.kept.forget(active) {
-                warn!("disk: an older configuration stays beside the log: {e}");
+                warn!("disk: cannot remove an outdated copy of the ensemble configuration from dataLogDir: {e}");
             }
             return;
         };
-        let what = format!("disk: the configuration cannot be written beside zoo.cfg: {e}");
+        let what = format!("disk: cannot write the ensemble configuration next to zoo.cfg: {e}");
         match self.kept.keep(ensemble, active) {
-            Ok(path) => error!("{what}; it is kept in {}; make the folder writable", path.display()),
+            Ok(path) => error!("{what}; it was saved as {} instead; make the directory of zoo.cfg writable", path.display()),
             Err(e) => {
-                self.unkept = Some(format!("{what}, nor beside the log: {e}; make both folders writable"))
+                self.unkept = Some(format!("{what}; saving it in dataLogDir failed too: {e}; make both directories writable"))
             }
         }
     }
 
-    /// Tells everybody who the members are.
+    /// Passes the active and proposed configurations to peer authentication and to the election and quorum
+    /// networks.
     pub fn members(&self) {
         let (active, next) = (&self.active, self.next.as_ref());
         self.auth.set_ensembles(active, next.map(|next| &**next));
@@ -169,6 +179,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
     }
 
+    /// Logs and publishes a role change, and opens or closes the ports that depend on the role.
     fn role(&mut self, change: &RoleChange) {
         let leader = change.leader.map(|l| l.to_string()).unwrap_or_else(|| "nobody".to_owned());
         let (role, epoch, serving) = (change.role, change.epoch, change.serving);
@@ -180,22 +191,28 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
         self.status.role_is(change);
         self.figures.role(change, clock::mono());
+        // The status was updated first, so no new client is admitted while the existing ones are being
+        // closed. Connections that the node holds through the election stay open.
         if !serving && !self.front.shared().is_some_and(|shared| shared.is_holding()) {
             self.front.kill_all(Kill::NotServing);
         }
         if role == ServerRole::Stopped && self.ending {
-            // The others see at once that this member is gone, and wait for nothing.
+            // Closing the connections shows the other members at once that this one is gone, so they need not
+            // wait for a timeout.
             self.net = None;
         }
     }
 
-    /// After a batch: figures of the member, for words and metrics.
+    /// Publishes the member's state for four-letter words and metrics. Called after each batch of the core
+    /// loop.
     pub fn flush(&mut self, member: &Member) {
         if let Some((_, links)) = &self.net {
+            // Stop reading from a link while the disk installs the snapshot that arrived over it.
             links.hold(member.installing());
         }
         self.figures.committed(member.node().committed());
         if self.figures.relearns(member.relearns()) {
+            // The repair has moved the damaged files aside.
             self.figures.count_damaged_sets(&self.log);
         }
         self.figures.disk_stalled(member.is_disk_stalled());

@@ -1,12 +1,14 @@
-//! Configurations that could not be written beside zoo.cfg, kept in the folder `oxkeeper` of `dataLogDir`.
+//! Fallback storage for ensemble configurations that cannot be written next to `zoo.cfg`.
 //!
-//! ZooKeeper logs that its files cannot be written and goes on; after a restart it then believes a
-//! configuration that no longer holds, and members that were removed may form a quorum with it.
+//! When ZooKeeper cannot write these files, it logs the error and continues. After a restart it then uses an
+//! outdated configuration, and could form a quorum with members that have been removed. Oxkeeper saves the
+//! configuration in `dataLogDir/oxkeeper` instead, and reads it back at startup.
 //!
 //! # Invariants
 //!
-//! * A member that acknowledged a configuration knows it after every restart, or ends.
-//! * Once the files beside zoo.cfg can be written again nothing is kept here.
+//! * A member that has acknowledged a configuration still knows it after a restart. If it cannot save or read
+//!   the configuration, it stops.
+//! * A fallback file is removed as soon as the corresponding file next to `zoo.cfg` has been written again.
 
 use crate::config::dynamic::dynamic_text;
 use crate::config::quorum::Ensemble;
@@ -16,7 +18,8 @@ use crate::limits::CONFIG_MAX_BYTES;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The two files: of what is in force, and of what is proposed.
+/// The two fallback files: `configuration` for the active configuration and `configuration.next` for a
+/// proposed one.
 #[derive(Clone, Debug)]
 pub struct KeptConfig<D> {
     disk: D,
@@ -24,7 +27,7 @@ pub struct KeptConfig<D> {
 }
 
 impl<D: Disk> KeptConfig<D> {
-    /// Files in `folder`, which is made when the first of them is written.
+    /// Uses files in `folder`, which is created when the first file is written.
     pub fn new(disk: D, folder: PathBuf) -> KeptConfig<D> {
         KeptConfig { disk, folder }
     }
@@ -33,11 +36,11 @@ impl<D: Disk> KeptConfig<D> {
         self.folder.join(if active { "configuration" } else { "configuration.next" })
     }
 
-    /// Keeps a configuration durably; the path where it is.
+    /// Durably saves the active or the proposed configuration, and returns the path of the file.
     ///
     /// # Errors
     ///
-    /// The medium's; the one before is kept then.
+    /// Returns the I/O error. The previous file is then left in place.
     pub fn keep(&self, ensemble: &Ensemble, active: bool) -> io::Result<PathBuf> {
         self.disk.create_dir_all(&self.folder)?;
         let path = self.path(active);
@@ -45,33 +48,37 @@ impl<D: Disk> KeptConfig<D> {
         Ok(path)
     }
 
-    /// The files beside zoo.cfg say as much.
+    /// Removes the fallback file, after the configuration has been written next to `zoo.cfg`.
     ///
     /// # Errors
     ///
-    /// The medium's. What is older than the files beside zoo.cfg does no harm.
+    /// Returns the I/O error. A leftover file is harmless, because it is ignored unless it is newer than the
+    /// files next to `zoo.cfg`.
     pub fn forget(&self, active: bool) -> io::Result<()> {
         let path = self.path(active);
         if self.disk.exists(&path)? { self.disk.remove(&path) } else { Ok(()) }
     }
 
-    /// Takes over what is newer here than beside zoo.cfg, and says so in one sentence.
+    /// Replaces the configurations in `quorum` with those in the fallback files, where these are newer.
+    /// Returns a warning for the operator if it replaced any.
     ///
     /// # Errors
     ///
-    /// A file that cannot be read or understood, with the cure.
+    /// Fails if a file cannot be read or parsed. The message includes the remedy.
     pub fn recall(&self, quorum: &mut Quorum) -> Result<Option<String>, String> {
         let mut told = None;
         for active in [true, false] {
             let path = self.path(active);
             let Some(kept) = self.read(&path, quorum.multi_address_enabled)? else { continue };
+            // A proposed configuration must be newer than both the active one and the last known proposal.
             let seen = quorum.last_seen.as_ref().map_or(0, |next| next.version);
             if kept.version <= quorum.ensemble.version || (!active && kept.version <= seen) {
                 continue;
             }
             told = Some(format!(
-                "config: {} is newer than what stands beside zoo.cfg, where it could not be written, and holds; \
-                 make that folder writable, or remove the file if it must not hold any more",
+                "config: using the ensemble configuration in {}, which could not be written next to \
+                 zoo.cfg and is newer than the one there; make the directory of zoo.cfg writable, or \
+                 remove this file if it should no longer apply",
                 path.display()
             ));
             match active {
@@ -83,13 +90,13 @@ impl<D: Disk> KeptConfig<D> {
     }
 
     fn read(&self, path: &Path, multi: bool) -> Result<Option<Ensemble>, String> {
-        let cure = "write the configuration in force beside zoo.cfg and remove this file";
+        let cure = "write the current ensemble configuration next to zoo.cfg and remove this file";
         let bytes = match self.disk.read_small(path, CONFIG_MAX_BYTES) {
             Ok(bytes) => bytes,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(format!("disk: {} cannot be read: {e}; {cure}", path.display())),
         };
-        let bad = || format!("disk: {} is no configuration; {cure}", path.display());
+        let bad = || format!("disk: {} is not a valid ensemble configuration; {cure}", path.display());
         let text = String::from_utf8(bytes).map_err(|_| bad())?;
         Ensemble::parse(&text, multi).map(Some).map_err(|_| bad())
     }

@@ -1,8 +1,8 @@
-//! Who learns from this leader, for the admin server: address, packets, how far.
+//! Statistics about the leader's learners for the admin server: addresses, packet counts and the last
+//! acknowledged zxid.
 //!
-//! # Invariants
-//!
-//! * The core notes, and tells the status a few times a second; what is told may be that old.
+//! The core loop collects them and publishes a copy a few times per second, so readers may see slightly
+//! outdated values.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use crate::os::clock;
 use crate::replica::member::{Member, MemberInput};
 use crate::types::{Instant, LinkId};
 
-/// What is known of a connection.
+/// Statistics of one learner connection.
 #[derive(Debug)]
 struct Link {
     address: Option<SocketAddr>,
@@ -23,19 +23,20 @@ struct Link {
     sent: u64,
 }
 
-/// The connections that learners made.
+/// Tracks the connections that learners have opened to this member.
 #[derive(Debug, Default)]
 pub struct Learners {
     links: BTreeMap<LinkId, Link>,
+    /// When the statistics were last published.
     told: Option<Instant>,
 }
 
 impl Learners {
-    /// Something is about to reach the member.
+    /// Starts or stops tracking a connection. Called with each input before the member handles it.
     pub fn note(&mut self, input: &MemberInput) {
         match input {
             MemberInput::LinkAccepted { link, from } => {
-                // Behind the address may stand as whom it logged in.
+                // The address may be followed by a space and the peer's authenticated name.
                 let address = from.split(' ').next().and_then(|address| address.parse().ok());
                 let link_now = Link { address, since_ms: clock::wall_ms(), received: 0, sent: 0 };
                 self.links.insert(*link, link_now);
@@ -45,26 +46,27 @@ impl Learners {
         }
     }
 
-    /// The connection ended, or is hung up: the member is not told of that.
+    /// Stops tracking a connection. This must also be called when the member itself hangs up, because no
+    /// `LinkDown` event follows in that case.
     pub fn gone(&mut self, link: LinkId) {
         self.links.remove(&link);
     }
 
-    /// Packets came.
+    /// Counts packets received on `link`.
     pub fn received(&mut self, link: LinkId, packets: usize) {
         if let Some(link) = self.links.get_mut(&link) {
             link.received += packets as u64;
         }
     }
 
-    /// A packet is sent.
+    /// Counts a packet sent on `link`.
     pub fn sent(&mut self, link: LinkId) {
         if let Some(link) = self.links.get_mut(&link) {
             link.sent += 1;
         }
     }
 
-    /// Tells the status, unless it was told a moment ago.
+    /// Publishes the statistics to `status`, unless that was done very recently.
     pub fn tell(&mut self, member: &Member, status: &EnsembleStatus) {
         let now = clock::mono();
         if self.told.is_some_and(|told| now.since(told) < Duration::from_millis(LEARNERS_TOLD_MS)) {

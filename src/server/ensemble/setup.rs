@@ -1,9 +1,9 @@
-//! From settings to a member of an ensemble that takes part.
+//! Builds an ensemble member from the settings and connects it to the network.
 //!
 //! # Invariants
 //!
-//! * Quorum and election port are bound before the member takes part: a start that fails has
-//!   promised nothing to anybody.
+//! * The quorum and election ports are bound before the member's state machine is created. A startup that
+//!   fails to bind them has therefore not voted or acknowledged anything.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -42,16 +42,17 @@ use crate::storage::{Dirs, Rules};
 use crate::types::ServerId;
 use crate::zab::quorum::Quorum;
 
-/// Who this server is, from its `myid`.
+/// Returns this server's id, as read from the `myid` file.
 ///
 /// # Errors
 ///
-/// There is no `myid`, or no line of this server.
+/// Fails if `myid` is missing or too large, or if there is no matching `server.<id>` line.
 pub fn who_am_i(quorum: &settings::Quorum) -> Result<ServerId, Failure> {
     let missing = |text: String| Failure::new(ExitCode::Invocation, text);
     let id = quorum.my_id.ok_or_else(|| {
         missing(
-            "config: the file myid is missing in dataDir: write the number of this server's line into it"
+            "config: the file myid is missing in dataDir: create it with this server's id, the N of its \
+             server.N line"
                 .into(),
         )
     })?;
@@ -61,11 +62,12 @@ pub fn who_am_i(quorum: &settings::Quorum) -> Result<ServerId, Failure> {
     i64::try_from(id).map(ServerId).map_err(|_| missing(format!("config: myid {id} is too large")))
 }
 
-/// A configuration that could not be written beside zoo.cfg holds all the same.
+/// Updates `settings` with any newer ensemble configuration that an earlier run could not write next to
+/// `zoo.cfg`.
 ///
 /// # Errors
 ///
-/// What was kept of it cannot be read.
+/// Fails if a fallback file exists but cannot be read or parsed.
 pub fn recall(settings: &mut Settings) -> Result<(), Failure> {
     if !(settings.quorum.is_distributed() && settings.quorum.reconfig_enabled) {
         return Ok(());
@@ -81,12 +83,12 @@ fn kept(settings: &Settings) -> KeptConfig<RealDisk> {
     KeptConfig::new(RealDisk::new(), dirs.own())
 }
 
-/// Settings of the member.
+/// Derives the configuration of the member's state machine from the settings.
 pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> MemberConfig {
     let quorum = &settings.quorum;
     let millis = |ms: u32| Duration::from_millis(u64::from(ms));
     let silence = quorum.peer_silence.map(millis);
-    // With `flushDelay`, a healthy disk answers that much later.
+    // With `flushDelay`, even a healthy disk completes a write that much later.
     let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_PATIENCE_MS))
         + Duration::from_millis(settings.storage.flush_delay);
     MemberConfig {
@@ -121,10 +123,13 @@ pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> Memb
     }
 }
 
-/// May this member learn everything anew if its files are damaged or lost? Only if the others are a quorum without it:
-/// nobody else can tell what was committed.
+/// Returns whether this member may discard damaged or incomplete data and resynchronize from a leader.
+///
+/// Self-repair must be enabled, and the other voters must form a quorum without this member. Otherwise the
+/// others cannot establish which transactions were committed.
 pub fn repairs_itself(settings: &Settings, me: ServerId) -> bool {
     let settings::Quorum { ensemble, second_site, .. } = &settings.quorum;
+    // For a member of the second site, use the voters that the ensemble has once that site is promoted.
     let quorum = match second_site.contains(&me.0.cast_unsigned()) {
         true => Quorum::new(&ensemble.promoted(second_site)),
         false => Quorum::new(ensemble),
@@ -133,8 +138,11 @@ pub fn repairs_itself(settings: &Settings, me: ServerId) -> bool {
     settings.storage.self_repair && quorum.holds(&others)
 }
 
-/// Where the member keeps configurations. As ZooKeeper does, zoo.cfg is kept beside itself as long as
-/// the members stand in it and may have to leave it.
+/// Returns the files in which the member saves configurations, or `None` if reconfiguration is disabled or
+/// there is no `zoo.cfg`.
+///
+/// Like ZooKeeper, this backs up `zoo.cfg` if it still contains the server list, because a reconfiguration
+/// moves that list to a dynamic configuration file.
 fn files_of(quorum: &settings::Quorum, me: ServerId) -> Option<ConfigFiles<RealDisk>> {
     let zoo_cfg = quorum.config_file.clone().filter(|_| quorum.reconfig_enabled)?;
     let folder = match zoo_cfg.parent() {
@@ -149,13 +157,14 @@ fn files_of(quorum: &settings::Quorum, me: ServerId) -> Option<ConfigFiles<RealD
         && let Err(e) = files.back_up()
     {
         warn!(
-            "disk: zoo.cfg cannot be kept beside itself: {e}; a reconfiguration will not be written either"
+            "disk: cannot write a backup of zoo.cfg in its directory: {e}; a reconfiguration cannot be \
+             saved there either"
         );
     }
     Some(files)
 }
 
-/// How the member's disk works.
+/// Returns the settings for the member's disk worker.
 pub fn rules(settings: &Settings, replica: &ReplicaConfig) -> MemberRules {
     MemberRules {
         tree: replica.tree,
@@ -164,7 +173,7 @@ pub fn rules(settings: &Settings, replica: &ReplicaConfig) -> MemberRules {
     }
 }
 
-/// The member, with its ports bound and its connections begun.
+/// Binds the election and quorum ports, starts connecting to the other members, and creates the member.
 pub fn member(
     starting: &mut Starting,
     begin: MemberStart,
@@ -201,7 +210,7 @@ pub fn member(
     Ok(EnsembleMember { member, branch: handles.branch.clone(), io })
 }
 
-/// Election and quorum connections.
+/// Starts the election and quorum networks, and routes their events to the core loop.
 fn connect(
     starting: &Starting,
     me: ServerId,
@@ -227,6 +236,8 @@ fn connect(
     let metrics = Arc::clone(&starting.front.metrics);
     let (executor, counted) = (Arc::clone(&handles.executor), Arc::clone(&metrics));
     let told = Arc::new(move |event| match event {
+        // A few packets are handled on the thread that read them if the core loop is idle, which saves waking
+        // the core thread. Larger batches are queued, so that this thread can go on reading meanwhile.
         LinkEvent::Packets { link, packets, charge } if packets.len() <= SUBMITTED_PACKETS => {
             let start = StepStart::new(clock::mono());
             executor.submit(CoreMessage::Packets { link, packets, charge });

@@ -1,11 +1,12 @@
-//! A member of an ensemble as the core loop sees it: [`crate::replica::member`], and what it wants of
-//! other members and of its clients carried out.
+//! Adapts [`crate::replica::member`] to the core loop, and executes the member's outputs.
 //!
 //! # Invariants
 //!
-//! * What a batch has for other members leaves before the loop has its disk operations.
-//! * A configuration that could be kept nowhere is not written, hence not acknowledged.
-//! * Clients are served only while the member's role says so; when it ends, connections are held or closed.
+//! * The packets that a batch produces are queued for the other members before the core loop receives the
+//!   batch's disk operations. All members can then sync at the same time.
+//! * If a configuration cannot be saved, its transaction is not logged and therefore never acknowledged.
+//! * Clients are served only while the member's role allows it. When the role ends, their connections are
+//!   held or closed.
 
 use crate::types::ServerRole;
 use std::sync::Arc;
@@ -23,22 +24,24 @@ use crate::server::runtime::backlog::TimeSlice;
 use crate::server::runtime::state_machine::StateMachine;
 use crate::types::{Instant, LinkId, Now};
 
-/// A member and its ways out.
+/// The state machine of an ensemble member, together with the I/O that it drives.
 pub struct EnsembleMember<D: Disk> {
     pub member: Member,
-    /// Told when the member has taken over a history from the disk.
+    /// Notified when the member has adopted a database that was reloaded from disk. No snapshot is taken
+    /// between the reload and that moment.
     pub branch: Branch,
-    /// The way to other members and to clients.
+    /// Executes all outputs other than disk operations.
     pub io: MemberIo<D>,
 }
 
 impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
-    /// What a quorum has acknowledged is not held up by this member's own disk.
+    /// A member must keep processing while its disk syncs, because the other members can form a quorum
+    /// without it.
     const APPENDS_INLINE: bool = false;
 
     const RESTORES: bool = false;
 
-    const ON_FAILURE: &'static str = "this member leaves the ensemble";
+    const ON_FAILURE: &'static str = "this member is leaving the ensemble";
 
     #[inline]
     fn handle_client(&mut self, input: Input, now: Now) {
@@ -48,23 +51,26 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
     fn handle_disk(&mut self, done: DiskDone, now: Now) {
         let reloaded = matches!(done, DiskDone::Reloaded { .. });
         match &done {
-            // The member learns everything anew.
+            // Not fatal: the member resynchronizes from scratch instead.
             DiskDone::NotTruncated(why) => warn!("{why}"),
             DiskDone::Preserved(path) => warn!(
-                "the leader may lack writes that this member had; they are kept in {}: see oxkeeper diff",
+                "the leader may lack writes that this member had; a copy is in {}: compare it with \
+                 oxkeeper diff",
                 path.display()
             ),
             DiskDone::TailKept(Ok(path)) => {
-                info!("the leader replaces local transactions; a copy is in {}", path.display());
+                info!("the leader's history replaces some local transactions; a copy of them is in {}", path.display());
             }
             DiskDone::TailKept(Err(why)) => {
-                warn!("the leader replaces local transactions, and no copy is kept: {why}")
+                warn!("the leader's history replaces some local transactions, and saving a copy of them \
+                     failed: {why}")
             }
-            DiskDone::Kept(Ok(path)) => error!("the evidence of the difference is in {}", path.display()),
-            DiskDone::Kept(Err(why)) => warn!("the evidence of the difference is not kept: {why}"),
+            DiskDone::Kept(Ok(path)) => error!("a report on the digest mismatch was saved in {}", path.display()),
+            DiskDone::Kept(Err(why)) => warn!("cannot save a report on the digest mismatch: {why}"),
             _ => {}
         }
         self.member.handle(MemberInput::Disk(done), now);
+        // The tree matches the files again only now that the member has handled the reload.
         if reloaded {
             self.branch.adopt();
         }
@@ -82,7 +88,9 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
             self.io.figures.received(packet.kind);
             let is_commit = |packet: &Packet| packet.kind == PacketKind::Commit;
             if is_commit(&packet) && packets.as_slice().first().is_some_and(is_commit) {
-                // One read of the link bounds their number, and the node applies in steps.
+                // Consecutive commits are applied together when the last one arrives. Skipping the time check
+                // is safe: one read from the link limits their number, and the node applies them in bounded
+                // steps.
                 self.member.handle_commit_of_many(link, packet, now);
                 continue;
             }

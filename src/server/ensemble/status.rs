@@ -1,9 +1,13 @@
-//! What others are told of a member: front, four-letter words, metrics, `oxkeeper transfer`.
+//! The status of an ensemble member, shared with client connections, four-letter words, metrics and
+//! `oxkeeper transfer`.
+//!
+//! The core loop writes the status and other threads read it, so a reader never has to wait for the core
+//! loop. This module also delivers the results of leadership transfers and site promotions to the threads
+//! that requested them.
 //!
 //! # Invariants
 //!
-//! * Clients are served only between a role change that says so and the next one.
-//! * The core writes, everybody else reads; nobody waits for the core.
+//! * Clients are served only from a role change with `serving` set until the next role change.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -21,60 +25,59 @@ use crate::types::ServerRole;
 use crate::types::{Instant, ServerId, Zxid};
 use crate::zab::sites::PromotionReport;
 
-/// The role as it was reported last.
+/// The most recently reported role.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RoleNow {
-    /// What the member does.
     pub role: ServerRole,
-    /// Whom it follows, or itself.
+    /// The member's leader, which is the member itself if it leads.
     pub leader: Option<ServerId>,
     /// The leader's epoch.
     pub epoch: u32,
-    /// Since when.
+    /// When the member entered this role.
     pub since: Instant,
 }
 
-/// A learner of this leader that has been told to serve.
+/// A learner that has synchronized with this leader and may serve clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LearnerNow {
-    /// Who it is.
+    /// The learner's server id.
     pub server: ServerId,
-    /// Does it follow without a vote of its own accord?
+    /// Whether the learner is configured as an observer.
     pub observer: bool,
     /// The last transaction that it has acknowledged.
     pub acked: Zxid,
-    /// Where it connects from.
+    /// The remote address of its connection.
     pub address: Option<SocketAddr>,
-    /// Since when, milliseconds since 1970.
+    /// When it connected, in milliseconds since the Unix epoch.
     pub since_ms: i64,
-    /// Packets that came from it.
+    /// Number of packets received from it.
     pub received: u64,
-    /// Packets that were sent to it.
+    /// Number of packets sent to it.
     pub sent: u64,
 }
 
-/// What others are told of a member.
+/// The status of a member, readable from any thread.
 #[derive(Debug)]
 pub struct EnsembleStatus {
-    /// Who this is.
+    /// This member's server id.
     pub me: ServerId,
     serving: AtomicBool,
     role: Mutex<RoleNow>,
     status: Mutex<Option<MemberStatus>>,
     ensemble: Mutex<Arc<Ensemble>>,
-    /// Learners of this leader.
+    /// Empty unless this member is the leader.
     learners: Mutex<Vec<LearnerNow>>,
-    /// Who waits for the outcome of a hand-over.
+    /// Callers that are waiting for the result of a leadership transfer.
     waiting: Mutex<Vec<Sender<Outcome>>>,
-    /// Who waits for the answer to a promotion, in the order of asking.
+    /// Callers that are waiting for the result of a promotion, oldest request first.
     promotions: Mutex<VecDeque<oneshot::Sender<PromotionReport>>>,
 }
 
-/// Is the leadership handed over, or why not?
+/// The result of a leadership transfer. The error says why it failed.
 pub type Outcome = Result<(), String>;
 
 impl EnsembleStatus {
-    /// A member that looks for a leader.
+    /// Creates the status of a member in the LOOKING state.
     pub fn new(me: ServerId, ensemble: &Ensemble) -> EnsembleStatus {
         let role = RoleNow { role: ServerRole::Looking, leader: None, epoch: 0, since: clock::mono() };
         EnsembleStatus {
@@ -89,64 +92,67 @@ impl EnsembleStatus {
         }
     }
 
-    /// The role changed.
+    /// Publishes a role change.
     pub fn role_is(&self, change: &RoleChange) {
         let mut role = self.role.lock();
-        // A role that begins to serve is still the same role.
+        // A role is reported again when it begins to serve. That does not reset its start time.
         let since = if role.role == change.role { role.since } else { clock::mono() };
         *role = RoleNow { role: change.role, leader: change.leader, epoch: change.epoch, since };
         self.serving.store(change.serving, Ordering::Release);
     }
 
-    /// Figures of the member, after a batch.
+    /// Publishes the member's statistics. Called after each batch of the core loop.
     pub fn status_is(&self, status: MemberStatus) {
         *self.status.lock() = Some(status);
     }
 
-    /// A configuration came into force.
+    /// Publishes a newly activated configuration.
     pub fn ensemble_is(&self, ensemble: &Ensemble) {
         *self.ensemble.lock() = Arc::new(ensemble.clone());
     }
 
-    /// Learners of this leader; none where it does not lead.
+    /// Publishes the list of learners, which is empty unless this member is the leader.
     pub fn learners_are(&self, learners: Vec<LearnerNow>) {
         *self.learners.lock() = learners;
     }
 
-    /// Where the outcome of the next hand-over will be told. It is asked for before the hand-over.
+    /// Returns a channel that receives the result of the next leadership transfer. Call this before
+    /// requesting the transfer, or the result may be missed.
     pub fn outcome(&self) -> Receiver<Outcome> {
         let (told, outcome) = channel();
         self.waiting.lock().push(told);
         outcome
     }
 
-    /// A hand-over came to its end.
+    /// Sends the result of a leadership transfer to all waiting callers.
     pub fn handed_over(&self, outcome: &Outcome) {
         for told in self.waiting.lock().drain(..) {
-            // Who asked may have given up.
+            // The caller may have stopped waiting.
             let _ = told.send(outcome.clone());
         }
     }
 
-    /// Where the answer will be told to the promotion that `ask` queues for the core.
+    /// Calls `ask`, which must queue a promotion request for the core loop, and returns a channel that
+    /// receives the result.
     pub fn promotion(&self, ask: impl FnOnce()) -> oneshot::Receiver<PromotionReport> {
         let (told, report) = oneshot::channel();
-        // The lock keeps both queues in one order.
+        // Results are matched to callers by order. Holding the lock during `ask` keeps this list in the same
+        // order as the requests in the core loop's inbox.
         let mut waiting = self.promotions.lock();
         waiting.push_back(told);
         ask();
         report
     }
 
-    /// The oldest promotion is answered.
+    /// Sends `report` to the caller with the oldest pending promotion request.
     pub fn promoted(&self, report: PromotionReport) {
         if let Some(told) = self.promotions.lock().pop_front() {
-            // Who asked may have given up.
+            // The caller may have stopped waiting.
             let _ = told.send(report);
         }
     }
 
-    /// Are clients served?
+    /// Returns whether the member is serving clients.
     #[inline]
     pub fn serves(&self) -> bool {
         self.serving.load(Ordering::Acquire)
@@ -156,27 +162,27 @@ impl EnsembleStatus {
         self.role.lock().clone()
     }
 
-    /// The figures; `None` before the first batch.
+    /// Returns the member's statistics, or `None` before the core loop's first batch.
     pub fn status(&self) -> Option<MemberStatus> {
         *self.status.lock()
     }
 
-    /// The configuration in force, as `conf` prints it.
+    /// Returns the active configuration as the `conf` command prints it.
     pub fn membership(&self) -> String {
         self.ensemble().to_string()
     }
 
-    /// The configuration in force.
+    /// Returns the active configuration.
     pub fn ensemble(&self) -> Arc<Ensemble> {
         Arc::clone(&self.ensemble.lock())
     }
 
-    /// Learners of this leader, as of a moment ago.
+    /// Returns the most recently published list of learners.
     pub fn learners(&self) -> Vec<LearnerNow> {
         self.learners.lock().clone()
     }
 
-    /// The word of `srvr` for the role; serving without a leader is read-only.
+    /// Returns the role that `srvr` prints as `Mode`. A member that serves without a leader is read-only.
     pub fn mode(&self) -> ServerRole {
         match self.role().role {
             ServerRole::Looking | ServerRole::Stopped => ServerRole::ReadOnly,
@@ -184,7 +190,8 @@ impl EnsembleStatus {
         }
     }
 
-    /// `zk_peer_state`: what the member does, and how far it is (`QuorumPeer.getDetailedState`).
+    /// Returns the value of `zk_peer_state`: the member's role and its ZAB phase
+    /// (`QuorumPeer.getDetailedState`).
     pub fn peer_state(&self) -> String {
         let role = match self.role().role {
             ServerRole::Leader => "leading",

@@ -1,9 +1,12 @@
-//! Between links and the disk: snapshots that come, snapshots and logs that go.
+//! Connects quorum links to the disk: stores incoming snapshots, and streams snapshots and log ranges to
+//! learners.
 //!
 //! # Invariants
 //!
-//! * A snapshot that came whole is handed to the disk thread before the core hears of it.
-//! * Nothing here runs on a thread that serves connections: files are read and written, and trees are freed.
+//! * A complete snapshot is queued for the disk thread before the core loop is notified, so it is staged by
+//!   the time the core loop asks to install it.
+//! * This code reads and writes files and frees whole trees, so it must not run on a thread that serves
+//!   connections.
 
 use std::io;
 use std::sync::Arc;
@@ -23,16 +26,16 @@ use crate::storage::{Dirs, LogReader, Rules, StorageError};
 use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid};
 
-/// Receives snapshots for a member.
+/// Stores the snapshots that a member receives.
 pub struct MemberStore<D: Disk> {
     pub medium: D,
-    /// Where on it.
+    /// The data directories.
     pub dirs: Dirs,
-    /// How files are written.
+    /// Settings for writing the snapshot file.
     pub rules: Rules,
-    /// How a database is rebuilt.
+    /// Settings for the tree that is rebuilt from the snapshot.
     pub tree: TreeConfig,
-    /// Where a complete one goes.
+    /// The disk thread, which takes over each complete snapshot.
     pub disk: Arc<DiskService<D>>,
 }
 
@@ -44,8 +47,10 @@ impl<D: Disk + Sync> Store for MemberStore<D> {
     }
 }
 
+/// A snapshot that is being received over a link.
 struct Receiving<D: Disk> {
-    /// `None` once it is staged.
+    /// `None` once the snapshot is complete. An error from creating the file is stored here and reported by
+    /// `feed`.
     receiver: Option<Result<SnapshotReceiver<D>, StorageError>>,
     link: LinkId,
     disk: Arc<DiskService<D>>,
@@ -71,7 +76,7 @@ impl<D: Disk> Staging for Receiving<D> {
 }
 
 impl<D: Disk> Drop for Receiving<D> {
-    /// A lost link leaves a part of a tree.
+    /// If the link was lost, the receiver holds a partly built tree, which may take long to free.
     fn drop(&mut self) {
         if let Some(Ok(receiver)) = self.receiver.take() {
             dispose(receiver);
@@ -80,7 +85,8 @@ impl<D: Disk> Drop for Receiving<D> {
 }
 
 impl<D: Disk> Receiving<D> {
-    /// The link ends; if the disk is why, the disk thread has to know.
+    /// Returns the reason with which the link is closed. If the cause is a disk error, also reports it to the
+    /// disk thread.
     fn given_up(&self, why: NotReceived) -> String {
         let text = why.to_string();
         if let NotReceived::Disk(e) = why {
@@ -90,12 +96,15 @@ impl<D: Disk> Receiving<D> {
     }
 }
 
-/// Starts the thread that does what is no work for the log's, and returns the way to it. `tell` takes what the member is
-/// to hear. It ends with whoever hands it work.
+/// Spawns the thread for slow work that must not delay the disk thread: searching the log for a learner's
+/// position, and freeing abandoned snapshots.
+///
+/// Returns a function that submits work. Results for the member are passed to `tell`. The thread exits when
+/// the returned function is dropped.
 ///
 /// # Errors
 ///
-/// There is no thread.
+/// Fails if the thread cannot be spawned.
 pub fn background_thread<D: Disk>(
     tell: impl Fn(DiskDone) + Send + 'static,
 ) -> io::Result<impl Fn(BackgroundWork<D>) + Send + 'static> {
@@ -104,9 +113,9 @@ pub fn background_thread<D: Disk>(
         let mut logged = String::new();
         for work in receiver {
             let (answer, failure) = work.run();
-            // A learner comes again and again: one line for a failure is enough.
+            // A learner may retry many times, so do not log the same failure twice in a row.
             if let Some(why) = failure.map(|e| e.to_string()).filter(|why| *why != logged) {
-                warn!("{why}; learners that need this part of the log are sent a snapshot");
+                warn!("{why}; learners that need this part of the log will be sent a snapshot instead");
                 logged = why;
             }
             answer.into_iter().for_each(&tell);
@@ -116,8 +125,8 @@ pub fn background_thread<D: Disk>(
     Ok(move |work| drop(sender.send(work)))
 }
 
-/// A snapshot on its way to a learner.
-/// `None`: its point in time is gone.
+/// Streams a snapshot to a learner. Holds `None` if the database was replaced before the transfer could
+/// begin.
 pub struct SnapshotChunks(pub Option<SnapshotSender>);
 
 impl Chunks for SnapshotChunks {
@@ -127,15 +136,15 @@ impl Chunks for SnapshotChunks {
     }
 }
 
-/// A stretch of the log on its way to a learner. Opened where it is read.
+/// Streams a range of the transaction log to a learner. The log is opened by the first call to `next`, so
+/// that the core loop does no file I/O for it.
 pub struct LogChunks<D: Disk> {
-    /// Reads the log.
     pub log: LogReader<D>,
-    /// The learner has this one.
+    /// The last zxid that the learner already has.
     pub after: Zxid,
-    /// The last one that it gets.
+    /// The last zxid to send.
     pub upto: Zxid,
-    /// Once it is open.
+    /// `None` until the log has been opened.
     pub sender: Option<LogSender<D>>,
 }
 

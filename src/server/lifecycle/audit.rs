@@ -1,4 +1,4 @@
-//! The audit log is opened before anything is served.
+//! Opens the audit log during startup, before any request is served.
 
 use std::sync::Arc;
 
@@ -12,11 +12,12 @@ use crate::server::clients::front::Front;
 use crate::server::failure::Failure;
 use crate::server::telemetry::audit::{Audit, Hold};
 
-/// Opens it, where there is one. Where it is required, the service is suspended while it cannot be written.
+/// Opens the audit log if it is enabled, and attaches it to `front`. With `audit.required`, the server
+/// suspends service whenever the log cannot be written.
 ///
 /// # Errors
 ///
-/// Its file cannot be opened; the text names it.
+/// Fails if the audit file cannot be opened. The message names the file.
 pub fn open(
     settings: &Settings,
     providers: &Providers,
@@ -35,6 +36,7 @@ pub fn open(
     let audit = Audit::new(Arc::new(trail), providers.clone(), required.clone());
     let front = Arc::new(front.audited(audit.clone(), required));
     if settings.audit.required {
+        // `front` owns `hold`, so a strong reference in the callback would form a cycle.
         let held = Arc::downgrade(&front);
         hold.on_service(move |may| {
             if let Some(front) = held.upgrade() {

@@ -1,6 +1,7 @@
-//! What surrounds a running server: the check before a start, warnings at the start, SIGHUP, the service manager.
+//! Operational tasks around a running server: checks before startup, startup warnings, reloading on SIGHUP,
+//! and systemd integration.
 //!
-//! The start and the end of the threads are in [`super::runtime`].
+//! The server's threads are started and stopped in [`super::runtime`].
 
 pub mod audit;
 pub mod ports;

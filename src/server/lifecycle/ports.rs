@@ -1,8 +1,6 @@
-//! Ports that a start could not bind now, for `oxkeeper check`.
+//! Finds the configured ports that cannot be bound at the moment, for `oxkeeper check`.
 //!
-//! # Invariants
-//!
-//! * Each port is bound without listening, and given back at once.
+//! Each port is bound without listening and released immediately, so the check never accepts a connection.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -16,14 +14,15 @@ use crate::server::failure::Failure;
 use crate::server::telemetry::scrape::port as metrics;
 use crate::storage::Dirs;
 
-/// All of them, by their keys, each with cause and cure.
+/// Returns the configuration key of each unavailable port, together with a message that gives the cause and
+/// the remedy.
 pub fn unavailable(settings: &Settings) -> Vec<(String, String)> {
     let named = |(key, failure): (&str, Failure)| (key.to_owned(), failure.text);
     let ports = clients::unavailable(settings).chain(admin::unavailable(settings));
     ports.chain(metrics::unavailable(settings)).map(named).chain(of_member(settings)).collect()
 }
 
-/// Election and quorum port of this server's own line.
+/// Checks the election and quorum ports in this server's `server.<id>` line.
 fn of_member(settings: &Settings) -> Vec<(String, String)> {
     let quorum = &settings.quorum;
     let me =
@@ -39,12 +38,14 @@ fn of_member(settings: &Settings) -> Vec<(String, String)> {
     failures.map(|why| (format!("server.{id}"), why)).collect()
 }
 
-/// Does a server of ours run on the data directory? It has the ports of which it is asked.
+/// Returns whether an Oxkeeper server is running on these data directories. If so, its ports are expected to
+/// be in use.
 pub fn is_running(settings: &Settings) -> bool {
     let storage = &settings.storage;
     let lock = Dirs::new(&storage.data_dir, &storage.data_log_dir).own().join("lock");
     let (Ok(lock), Ok(locks)) = (fs::metadata(lock), fs::read_to_string("/proc/locks")) else { return false };
-    // Looking at the list disturbs nobody; taking the lock could end another start.
+    // Search `/proc/locks` instead of trying the lock: holding it even briefly could make a server that is
+    // just starting fail.
     let inode = format!(":{} ", lock.ino());
     locks.lines().any(|line| line.contains(" FLOCK ") && line.contains(&inode))
 }

@@ -1,8 +1,9 @@
-//! What a start reads, read without a start, for `oxkeeper check`.
+//! Predicts startup failures without starting the server, for `oxkeeper check`.
 //!
 //! # Invariants
 //!
-//! * It is read by the functions of the start itself; nothing is made or written.
+//! * The checks call the same functions as a real startup, so the two cannot disagree.
+//! * No file or directory is created or modified.
 
 use std::io::ErrorKind;
 use std::net::ToSocketAddrs as _;
@@ -26,12 +27,15 @@ use crate::server::telemetry::scrape::port;
 use crate::storage::recover::foresee;
 use crate::storage::{Dirs, Rules};
 
-/// What would end the start, each with its cure: keys, trust, keytabs, name rules. Called before the process has other
-/// threads, and after krb5.conf was chosen.
+/// Returns a message, including the remedy, for each problem that would make startup fail. This covers
+/// directories, addresses, key and trust stores, keytabs and name rules.
+///
+/// Must be called after `krb5.conf` has been selected and before the process has other threads.
 pub fn failures(settings: &Settings) -> Vec<String> {
     let directories = refused_directories(settings).into_iter().chain(missing_audit_directory(settings));
     let mut settings = settings.clone();
-    // A replay cache is made at the start if its directory is there; the one of a rehearsal never is.
+    // Setting up Kerberos creates a replay cache in `dataDir` if that directory exists. Point it at a
+    // directory that does not exist, so that nothing is written.
     settings.storage.data_dir.push("rehearsal");
     let settings = &settings;
     let mut found = vec![start::refuse(settings), SecureClients::new(settings).map(drop)];
@@ -54,9 +58,11 @@ pub fn failures(settings: &Settings) -> Vec<String> {
     texts
 }
 
-/// Directories that the start would refuse: missing ones that it may not make, and those of another server or purpose.
+/// Checks for data directories that startup would reject: missing ones that it is not allowed to create, and
+/// ones that belong to another server or hold the wrong kind of files.
 fn refused_directories(settings: &Settings) -> Option<Failure> {
-    // What holds for the user of this process alone is a warning.
+    // Inaccessible directories are reported separately. If only the current user lacks access, that is just a
+    // warning, because the server may run as another user.
     if !blocked(settings).is_empty() {
         return None;
     }
@@ -67,17 +73,17 @@ fn refused_directories(settings: &Settings) -> Option<Failure> {
     Some(Failure::new(why.exit_code(), why.to_string()))
 }
 
-/// An audit log without a directory: the start makes the file alone.
+/// Checks that the directory of `audit.file` exists. Startup creates the file, but not its directory.
 fn missing_audit_directory(settings: &Settings) -> Option<Failure> {
     let file = settings.audit.file.as_deref().filter(|_| settings.audit.enable)?;
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty())?;
     let why = directory.metadata().err().filter(|why| why.kind() == ErrorKind::NotFound)?;
-    let cure = "create its directory, owned by the account of the server, or correct audit.file";
+    let cure = "create its directory and make the server's account the owner, or correct audit.file";
     let text = format!("config: audit.file: {}: {why}: {cure}", file.display());
     Some(Failure::new(ExitCode::Invocation, text))
 }
 
-/// Addresses of client ports that no name service knows.
+/// Returns a failure for each client port address that cannot be resolved.
 fn unresolved(settings: &Settings) -> impl Iterator<Item = Failure> {
     let client = &settings.client;
     let addresses = [
@@ -86,23 +92,24 @@ fn unresolved(settings: &Settings) -> impl Iterator<Item = Failure> {
     ];
     addresses.into_iter().filter_map(|(key, host)| {
         let why = (host?, 0).to_socket_addrs().err()?;
-        let text = format!("config: {key}: {} is no address: {why}: write one of this machine", host?);
+        let text = format!("config: {key}: cannot resolve {}: {why}: use an address or host name of this machine", host?);
         Some(Failure::new(ExitCode::Invocation, text))
     })
 }
 
-/// Where data cannot be put, and whether that holds for everybody or for the user of this process alone.
+/// A data directory that cannot be created or written to.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Blocked {
-    /// The directory of the configuration.
+    /// The configured directory.
     pub directory: PathBuf,
-    /// What stands in its way: itself, or the nearest thing above it that exists.
+    /// The path that causes the problem: the directory itself, or its nearest existing ancestor.
     pub by: PathBuf,
-    /// It is no directory.
+    /// `true` if `obstacle` is not a directory, which affects every user. `false` if the current user only
+    /// lacks permission.
     pub for_everybody: bool,
 }
 
-/// Data directories that the user of this process could not use.
+/// Returns the data directories that the current user cannot use.
 pub fn blocked(settings: &Settings) -> Vec<Blocked> {
     let mut directories = vec![&settings.storage.data_dir, &settings.storage.data_log_dir];
     directories.dedup();
@@ -145,7 +152,7 @@ mod tests {
         settings.client.secure_client_port = Some(1);
         settings.tls.client.key_store.location = Some(home.path().join("server.pem"));
         settings.auth.kerberos_keytab = Some(home.path().join("zk.keytab"));
-        // No name service is asked for a name with a zero in it.
+        // A name that contains a NUL byte fails without a DNS lookup.
         settings.client.client_port_address = Some("no\0name".to_owned());
         let told = failures(&settings);
         for file in ["server.pem", "zk.keytab", "clientPortAddress"] {

@@ -1,11 +1,11 @@
-//! What SIGHUP (`systemctl reload`) does: keys, trust, keytab and the keys of zoo.cfg that can change in a running
-//! server are read again.
+//! Handles SIGHUP (`systemctl reload`): rereads the key stores, the trust stores, the keytab, and those
+//! settings in `zoo.cfg` that can change at run time.
 //!
 //! # Invariants
 //!
-//! * What cannot be read or used changes nothing: what was in use stays in use, and one line says so.
-//! * No connection and no session ends because of a reload.
-//! * A changed key that only a start takes over is named.
+//! * If a file cannot be read or is invalid, its previous contents stay in use and a warning is logged.
+//! * A reload never closes a connection or ends a session.
+//! * Every changed setting that needs a restart is named in the log.
 
 use tracing::{info, warn};
 
@@ -16,23 +16,23 @@ use crate::net::peering::PeerAuth;
 use crate::server::clients::front::Front;
 use crate::server::clients::key_reload;
 
-/// Keys of zoo.cfg that a reload takes over; all others need a start.
+/// The settings in `zoo.cfg` that a reload applies. All others need a restart.
 pub const RELOADED: [&str; 5] =
     ["4lw.commands.whitelist", "globalOutstandingLimit", "limit.<name>.<what>", "maxClientCnxns", "maxCnxns"];
 
-/// The configuration as it is now.
+/// The result of rereading the configuration.
 #[derive(Debug)]
 pub struct Fresh {
-    /// The settings; `None` where the configuration has errors, which were logged.
+    /// The new settings, or `None` if the configuration has errors. The errors have already been logged.
     pub settings: Option<Settings>,
-    /// Keys that differ from when the server started, or from the last reload.
+    /// The keys whose values have changed since startup or since the last reload.
     pub changed: Vec<String>,
 }
 
-/// Reads the configuration with `read`, and takes over what can change. This blocks on files.
+/// Rereads the configuration by calling `read`, and applies what can change at run time. Blocks on file I/O.
 pub fn apply(front: &Front, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> Fresh) {
     let Some(audit) = front.audit() else { return take_over(front, auth, &read()) };
-    // This comes first, because reading the configuration already changes the log level.
+    // The audit record must come first, because reading the configuration already changes the log level.
     if let Err(why) = audit.begin_admin(None, None, "reload", "SIGHUP") {
         return warn!("reload: nothing was changed, because {why}");
     }
@@ -42,9 +42,10 @@ pub fn apply(front: &Front, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> F
     audit.admin(None, None, "reload", code, &format!("SIGHUP; changed keys: [{}]", fresh.changed.join(", ")));
 }
 
+/// Applies the new settings. The stores and the keytab are checked even if the configuration has errors.
 fn take_over(front: &Front, auth: Option<&PeerAuth>, fresh: &Fresh) {
     match &fresh.settings {
-        None => warn!("reload: the configuration has errors; what was in use stays in use"),
+        None => warn!("reload: the configuration has errors; the previous settings stay in effect"),
         Some(settings) => {
             front.adopt(settings);
             keys(&fresh.changed);
@@ -66,15 +67,15 @@ fn is_reloaded(key: &str) -> bool {
     by_name(key).is_some_and(|row| RELOADED.contains(&row.id()))
 }
 
-/// Says what became of changed keys.
+/// Logs which of the changed keys have taken effect and which need a restart.
 fn keys(changed: &[String]) {
     let (taken, later): (Vec<&str>, Vec<&str>) =
         changed.iter().map(String::as_str).partition(|key| is_reloaded(key));
     if !taken.is_empty() {
-        info!("reload: in force now: {}", taken.join(", "));
+        info!("reload: now in effect: {}", taken.join(", "));
     }
     if !later.is_empty() {
-        warn!("reload: changed, but taken over at the next start only: {}", later.join(", "));
+        warn!("reload: these changes take effect only after a restart: {}", later.join(", "));
     }
 }
 

@@ -1,9 +1,8 @@
-//! What the service manager (systemd) is told while the server runs: readiness and status. Its watchdog hears of the
-//! core loop ([`super::watchdog`]).
+//! Reports readiness and a status line to systemd. Watchdog notifications come from the core loop instead;
+//! see [`super::watchdog`].
 //!
-//! # Invariants
-//!
-//! * Readiness is told once the server serves; with `systemd.readyWhen=quorum` not before clients are served.
+//! Readiness is reported once the server's threads are running. With `systemd.readyWhen=quorum`, it is
+//! delayed until the server actually serves clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +12,12 @@ use crate::os::notify::Notify;
 use crate::server::clients::front::Front;
 use crate::types::ServerRole;
 
-/// What a status line is made of.
+/// The two parts of the status line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Status {
-    /// What does not change without an event: who this is and what it does.
+    /// The server's id and role, which rarely change.
     role: String,
-    /// What changes with every write and connection.
+    /// The last zxid and the number of connections, which change constantly.
     figures: String,
 }
 
@@ -43,7 +42,7 @@ impl Status {
             }
         };
         let held =
-            if front.is_suspended() { ", nothing is served: the audit log cannot be written" } else { "" };
+            if front.is_suspended() { ", service suspended: the audit log cannot be written" } else { "" };
         let zxid = front.shared().map(|shared| shared.store().tree.last_zxid().to_string());
         let zxid = zxid.as_deref().unwrap_or("unknown");
         let figures = format!("zxid {zxid}, {} connections", front.connections());
@@ -55,12 +54,13 @@ impl Status {
     }
 }
 
-/// The status line of now.
+/// Returns the current status line.
 pub fn status(front: &Front) -> String {
     Status::of(front).line()
 }
 
-/// Tells readiness, and then the status whenever it has changed, until the task is aborted.
+/// Reports readiness, and then keeps the status line up to date until the task is aborted. If `with_quorum`
+/// is set, readiness waits until clients are served.
 pub async fn tell(front: Arc<Front>, notify: Arc<Notify>, with_quorum: bool) {
     let mut told = Status::of(&front);
     if with_quorum && front.serving().is_none() {
@@ -77,6 +77,7 @@ pub async fn tell(front: Arc<Front>, notify: Arc<Notify>, with_quorum: bool) {
         look.tick().await;
         let now = Status::of(&front);
         quiet += 1;
+        // Report a new role immediately, but new counters only occasionally, to keep the load on systemd low.
         if now.role != told.role || (now != told && quiet >= STATUS_PATIENCE) {
             notify.status(&now.line());
             (told, quiet) = (now, 0);

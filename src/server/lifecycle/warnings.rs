@@ -1,8 +1,6 @@
-//! What is dangerous in a configuration is said at every start, and stays visible in metrics.
+//! Warns about dangerous settings at every startup, and exposes them as metrics so that they stay visible.
 //!
-//! # Invariants
-//!
-//! * One warning a matter, with what to do about it; no secret is in it.
+//! Each problem gets one warning, which says how to fix it. Warnings never contain secrets.
 
 use tracing::warn;
 
@@ -12,34 +10,35 @@ use crate::metrics::Metrics;
 use crate::os::secrecy::{exposed, forbid_core_dumps, guard_panics};
 use crate::server::failure::Failure;
 
-/// Keeps secrets out of core dumps and panic texts, unless the operator wants them there.
+/// Keeps secrets out of core dumps and panic messages, unless `process.coreDumps` is set.
 pub fn protect(settings: &Settings) {
     guard_panics(settings.safety.core_dumps);
     if settings.safety.core_dumps {
         warn!(
-            "core dumps are allowed (process.coreDumps=true): they show keys, passwords and data; set it for a search only"
+            "core dumps are enabled (process.coreDumps=true) and would contain keys, passwords and \
+             data; enable them only while debugging"
         );
     } else if let Err(why) = forbid_core_dumps() {
-        warn!("core dumps cannot be forbidden: {why}; set LimitCORE=0 in the service's unit");
+        warn!("cannot disable core dumps: {why}; set LimitCORE=0 in the systemd unit");
     }
 }
 
-/// Warns of rights that nobody has to prove, and of secrets that others may read.
+/// Warns about settings that bypass ACLs, and about files with secrets that other users can read.
 ///
 /// # Errors
 ///
-/// Others may read secrets and `secrets.strictPermissions` is set.
+/// Fails if other users can read such a file and `secrets.strictPermissions` is set.
 pub fn warn_all(settings: &Settings, metrics: &Metrics) -> Result<(), Failure> {
     if settings.auth.super_digest.is_some() {
         metrics.own.super_digest_enabled.set(1);
         warn!(
-            "superDigest is set: whoever knows its password passes every ACL; take it out again, and use \
-             `oxkeeper rescue` when it is needed"
+            "superDigest is set: anyone who knows its password bypasses all ACLs; remove it, and use \
+             `oxkeeper rescue` when you need such access"
         );
     }
     if settings.auth.skip_acl {
         metrics.own.skip_acl_enabled.set(1);
-        warn!("skipACL=yes: no ACL is checked, everybody may do everything; take it out again");
+        warn!("skipACL=yes: ACLs are not checked, so every client has full access; remove this setting");
     }
     secrets(settings, metrics)
 }
@@ -59,9 +58,10 @@ fn secrets(settings: &Settings, metrics: &Metrics) -> Result<(), Failure> {
     let (named, cures) = (named.join(", "), cures.join(" && "));
     if settings.safety.strict_permissions {
         let text =
-            format!("config: others may read secrets (secrets.strictPermissions=true): {named}: run {cures}");
+            format!("config: other users can read files with secrets (secrets.strictPermissions=true): \
+                 {named}: run {cures}");
         return Err(Failure::new(ExitCode::Invocation, text));
     }
-    warn!("others may read secrets: {named}: run {cures}");
+    warn!("other users can read files with secrets: {named}: run {cures}");
     Ok(())
 }

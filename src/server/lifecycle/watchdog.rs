@@ -1,9 +1,9 @@
-//! Signs of life for the service manager's watchdog.
+//! Sends keep-alive notifications to the systemd watchdog.
 //!
 //! # Invariants
 //!
-//! * They come from the core thread alone, out of its loop: a core that is stuck is silent, whatever the rest of the
-//!   process still does.
+//! * Only the core loop sends notifications. If it is stuck, they stop, even if the rest of the process is
+//!   still running.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -12,11 +12,13 @@ use crate::limits::{CORE_TICK_MS, WATCHDOG_FEEDS};
 use crate::os::notify::Notify;
 use crate::types::Instant;
 
-/// Feeds the manager's watchdog; without one it does nothing.
+/// Sends keep-alive notifications at a fixed interval. Does nothing if systemd has no watchdog configured.
 #[derive(Debug)]
 pub struct Watchdog {
+    /// The notification socket and the interval in milliseconds.
     watchdog: OnceLock<(Arc<Notify>, u64)>,
-    /// When the next sign is due, ms of the monotonic clock. Only the core writes it once it runs.
+    /// When the next notification is due, in milliseconds on the monotonic clock. After startup, only the
+    /// core loop writes this.
     due: AtomicU64,
 }
 
@@ -27,8 +29,10 @@ impl Default for Watchdog {
 }
 
 impl Watchdog {
-    /// From now on the watchdog of `notify` is fed, if it has one. Whether its time is long enough for a core that
-    /// has nothing to do and wakes every [`CORE_TICK_MS`].
+    /// Enables notifications if `notify` has a watchdog.
+    ///
+    /// Returns `false` if the watchdog's timeout is too short for an idle core loop, which wakes only every
+    /// [`CORE_TICK_MS`].
     pub fn feed(&self, notify: &Arc<Notify>) -> bool {
         let Some(time) = notify.watchdog() else { return true };
         let every = u64::try_from((time / WATCHDOG_FEEDS).as_millis()).unwrap_or(u64::MAX);
@@ -38,7 +42,7 @@ impl Watchdog {
         every >= CORE_TICK_MS
     }
 
-    /// The core is alive. Called by the core thread, every time around its loop.
+    /// Sends a notification if one is due. The core loop calls this in every iteration.
     #[inline]
     pub fn beat(&self, now: Instant) {
         if now.millis() >= self.due.load(Ordering::Relaxed) {
@@ -75,9 +79,9 @@ mod tests {
         let notify = Notify::to(path.as_os_str(), Some(Duration::from_secs(9))).expect("a way");
         let watchdog = Watchdog::default();
         watchdog.beat(Instant::from_millis(1));
-        assert_eq!(signs(), 0, "nobody asked for signs");
-        assert!(watchdog.feed(&Arc::new(notify)), "a core that idles is in time");
-        assert_eq!(signs(), 0, "nothing beats");
+        assert_eq!(signs(), 0, "the watchdog is not enabled yet");
+        assert!(watchdog.feed(&Arc::new(notify)), "the timeout is long enough for an idle core loop");
+        assert_eq!(signs(), 0, "there has been no beat since it was enabled");
         for ms in [5, 6, 3004, 3005, 3006, 60_000, 60_001] {
             watchdog.beat(Instant::from_millis(ms));
         }

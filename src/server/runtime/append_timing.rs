@@ -1,8 +1,6 @@
-//! What an append to the log cost, as metrics and, where it took long, as a log line.
+//! Records metrics for each write to the transaction log, and warns about slow ones.
 //!
-//! # Invariants
-//!
-//! * The clock is not read here; what waited longer is counted by its own wait.
+//! The caller supplies all times, so this module never reads the clock.
 
 use std::time::Duration;
 
@@ -14,18 +12,18 @@ use crate::types::Instant;
 
 /// Transactions that were written and synced together.
 pub struct Batch<'a> {
-    /// How many.
+    /// The number of transactions.
     pub transactions: usize,
-    /// When writing began.
+    /// When the write began.
     pub begun: Instant,
-    /// How long it took.
+    /// How long the write and the sync took.
     pub took: Duration,
-    /// When those that waited for a thread were handed over; the others were written as soon as they
-    /// were made.
+    /// When each transaction was queued for the disk thread. Empty if the core thread wrote the batch itself,
+    /// in which case the transactions did not wait.
     pub since: &'a [Instant],
 }
 
-/// A batch is durable.
+/// Records the metrics of a batch that has been written and synced.
 pub fn measure(metrics: &Metrics, settings: &Storage, batch: &Batch<'_>) {
     let Batch { transactions: count, begun, took, since } = *batch;
     let millis = millis(took);
@@ -35,6 +33,7 @@ pub fn measure(metrics: &Metrics, settings: &Storage, batch: &Batch<'_>) {
     metrics.sync_processor_queue_flush_time_ms.record(millis);
     metrics.sync_process_time.record_share(took, count);
     metrics.stages.fsync.record_many(took, count);
+    // Transactions without a queue time were written immediately and count with a wait of zero.
     let at_once = count.saturating_sub(since.len());
     metrics.sync_processor_queue_time_ms.record_many(0, at_once);
     metrics.sync_processor_queue_and_flush_time_ms.record_many(millis, at_once);
@@ -50,7 +49,7 @@ pub fn measure(metrics: &Metrics, settings: &Storage, batch: &Batch<'_>) {
     waits_and_flush.finish(whole);
     if took > Duration::from_millis(settings.fsync_warning_threshold_ms) {
         metrics.stats.fsync_threshold_exceeded.inc();
-        warn!(took_ms = millis, transactions = count, "disk: writing and syncing the log took long");
+        warn!(took_ms = millis, transactions = count, "disk: writing and syncing the transaction log was slow");
     }
 }
 

@@ -1,10 +1,13 @@
-//! Messages that the core loop has taken and not handled yet, and how much of them it handles at a time.
+//! The time limit of one batch of the core loop, and the messages that did not fit into it.
+//!
+//! Leftover messages are sorted into two lanes, which share the time of the following batches. Packets from
+//! other members and disk results therefore never wait for a long queue of client requests, which could cost
+//! the member its role. Clients cannot be starved either.
 //!
 //! # Invariants
 //!
-//! * Messages of one lane are handled in the order in which they came.
-//! * What keeps an ensemble alive does not wait behind a crowd of clients, and neither lane waits for the
-//!   end of the other one.
+//! * Within a lane, messages are handled in arrival order.
+//! * Neither lane has to be empty before the other one is served.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,38 +17,39 @@ use crate::limits::CORE_BUDGET_MS;
 use crate::os::clock;
 use crate::types::Instant;
 
-/// How long messages are handled before what came of them is handed on.
+/// A deadline after which the core loop stops handling messages and flushes its output.
 pub struct TimeSlice(Instant);
 
 impl TimeSlice {
-    /// A full one.
+    /// Returns a full slice that starts at `now`.
     pub fn new(now: Instant) -> TimeSlice {
         TimeSlice(now + Duration::from_millis(CORE_BUDGET_MS))
     }
 
-    /// For work that shares its step with other work.
+    /// Returns half a slice, for work that shares a batch with other work.
     pub fn half(now: Instant) -> TimeSlice {
         TimeSlice(now + Duration::from_millis(CORE_BUDGET_MS) / 2)
     }
 
-    /// Is it spent? Asked only where more waits: a lone message costs no look at the clock.
+    /// Returns whether the deadline has passed. This reads the clock, so callers avoid it when no more work
+    /// is waiting.
     #[inline]
     pub fn is_spent(&self) -> bool {
         clock::mono() >= self.0
     }
 }
 
-/// Two lanes of messages.
+/// Messages that the core loop has taken from its inbox but not yet handled.
 #[derive(Default)]
 pub struct Backlog {
-    /// From other members and from the disk.
+    /// Messages from other members and from the disk.
     ensemble: VecDeque<CoreMessage>,
-    /// From clients and from the server itself.
+    /// Messages from clients and from the server itself.
     clients: VecDeque<CoreMessage>,
 }
 
 impl Backlog {
-    /// Puts a message behind those of its lane.
+    /// Appends a message to its lane.
     pub fn push(&mut self, message: CoreMessage) {
         match message {
             CoreMessage::Disk(_) | CoreMessage::Member(_) | CoreMessage::Packets { .. } => {
@@ -55,22 +59,22 @@ impl Backlog {
         }
     }
 
-    /// What is left of a message of the ensemble: it is the next one again.
+    /// Returns the unhandled rest of a message to the front of the ensemble lane.
     pub fn put_back(&mut self, rest: CoreMessage) {
         self.ensemble.push_front(rest);
     }
 
-    /// The next message of the ensemble.
+    /// Removes the next message from the ensemble lane.
     pub fn next_of_ensemble(&mut self) -> Option<CoreMessage> {
         self.ensemble.pop_front()
     }
 
-    /// The next message of a client.
+    /// Removes the next message from the client lane.
     pub fn next_of_clients(&mut self) -> Option<CoreMessage> {
         self.clients.pop_front()
     }
 
-    /// Does nothing wait?
+    /// Returns whether both lanes are empty.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.ensemble.is_empty() && self.clients.is_empty()

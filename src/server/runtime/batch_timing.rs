@@ -1,9 +1,8 @@
-//! What the core's batches cost, as metrics: one look at the clock a step.
+//! Measures the steps of the core loop for metrics.
 //!
-//! # Invariants
-//!
-//! * Nothing is measured for a batch that made no transaction and answered nobody.
-//! * A step's time is shared among the requests of its batch: counts are counts of requests.
+//! The end of one step is the start of the next, so the clock is read only once per step. ZooKeeper's timing
+//! metrics have one sample per request. To keep that meaning, the duration of a step is divided evenly among
+//! the requests in the batch, and a batch without transactions or replies adds no such samples.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,37 +11,39 @@ use crate::metrics::{Metrics, Step, StepStart};
 use crate::os::clock;
 use crate::types::{Instant, Zxid};
 
-/// The clock of a core thread.
+/// Timing state of the core loop.
 pub struct BatchTiming {
     metrics: Arc<Metrics>,
-    /// The last zxid that was handed out.
+    /// The last proposed zxid at the end of the previous batch.
     proposed: Zxid,
-    /// When the last step ended.
+    /// When the current step began.
     mark: StepStart,
-    /// Transactions of this batch whose hand-over is not measured yet.
+    /// Number of transactions in this batch for which `record_dispatch` has not been called yet.
     unmeasured: usize,
 }
 
 impl BatchTiming {
-    /// A core that begins behind this zxid.
+    /// Creates the timing state of a core loop whose last proposed zxid is `proposed`.
     pub fn new(metrics: Arc<Metrics>, proposed: Zxid) -> BatchTiming {
         BatchTiming { metrics, proposed, mark: StepStart::new(clock::mono()), unmeasured: 0 }
     }
 
-    /// From now on the next step is done.
+    /// Starts a step at `now`.
     pub fn begin(&mut self, now: Instant) {
         self.mark = StepStart::new(now);
     }
 
-    /// A step ends, and the next one begins.
+    /// Records the duration of `step`, and starts the next step.
     pub fn end(&mut self, step: Step) {
         let now = clock::mono();
         self.metrics.steps.record(step, self.mark, now.since(self.mark.at));
         self.begin(now);
     }
 
-    /// The last step ended a batch that began at `begun`. `decides`: zxids up to `proposed` were handed out here,
-    /// not by a leader.
+    /// Records a batch of `messages` that was handled between `begun` and the end of the last step.
+    ///
+    /// `proposed` is the last proposed zxid. `decides` is `true` if this server assigns zxids itself, and
+    /// `false` if it receives them from a leader.
     pub fn handled(&mut self, messages: usize, begun: Instant, proposed: Zxid, decides: bool) {
         let before = std::mem::replace(&mut self.proposed, proposed);
         if messages > 0 {
@@ -53,6 +54,7 @@ impl BatchTiming {
             };
             size.record_len(messages);
         }
+        // The difference between two zxids is a number of transactions only within one epoch.
         let same_epoch = before.epoch() == proposed.epoch();
         let made = proposed.0.saturating_sub(before.0);
         self.unmeasured = match usize::try_from(made) {
@@ -66,7 +68,7 @@ impl BatchTiming {
         }
     }
 
-    /// The transactions of the batch are on their way to links and log.
+    /// Records how long it took to pass the batch's transactions on to the links and the log.
     pub fn handed_over(&mut self) {
         let made = std::mem::take(&mut self.unmeasured);
         if made > 0 {
@@ -75,7 +77,8 @@ impl BatchTiming {
         }
     }
 
-    /// Answers leave on this thread, for so many connections.
+    /// Calls `send`, which writes replies to `connections` connections on this thread, and records its
+    /// duration.
     pub fn sends(&mut self, connections: usize, send: impl FnOnce()) {
         if connections == 0 {
             return send();
@@ -85,8 +88,8 @@ impl BatchTiming {
         self.metrics.stages.reply.record_share(clock::mono().since(begun), connections);
     }
 
-    /// The thread slept since then for `patience`, and nothing woke it: what is more was a pause of the
-    /// machine or of the process (`JvmPauseMonitor`).
+    /// Records by how much a sleep that began at `since` exceeded its timeout `patience`. The excess means
+    /// that the process or the machine was paused (compare ZooKeeper's `JvmPauseMonitor`).
     pub fn overslept(&self, since: Instant, patience: Duration) {
         let pause = clock::mono().since(since).saturating_sub(patience);
         self.metrics.jvm_pause_time_ms.record_ms(u64::try_from(pause.as_millis()).unwrap_or(u64::MAX));

@@ -1,19 +1,28 @@
-//! The core loop: takes everything that waits, tells the state machine, and hands on what came of it.
-//! Which thread runs it is the matter of the [`executor`](super::executor).
+//! The core loop, which feeds messages to the state machine and dispatches its output.
+//!
+//! The [`executor`](super::executor) decides which thread runs the loop. One iteration handles one batch:
+//!
+//! 1. Take all messages from the inbox and handle them for up to
+//!    [`CORE_BUDGET_MS`](crate::limits::CORE_BUDGET_MS). The rest goes to the backlog.
+//! 2. If the state machine's timeout is due, let it do one bounded step of work.
+//! 3. Flush the output: first packets for other members, then disk operations, then replies to clients.
+//!
+//! The time limit ensures that pings, proposals, acknowledgements and replies keep flowing under any load.
+//! The state machine is given one timestamp for many messages, and each connection with new output is woken
+//! once per batch. If there are only a few such connections, the loop writes to their sockets itself, which
+//! saves a synchronous client a thread switch.
 //!
 //! # Invariants
 //!
-//! * Messages are handled for [`CORE_BUDGET_MS`](crate::limits::CORE_BUDGET_MS) at most, or what is due is done in one
-//!   portion; then what came of it is handed on: pings, proposals, acknowledgements and replies leave in between.
-//! * It does not sleep while messages are left, or while something is due; waiting messages are taken in between.
-//! * Time comes in once a batch, and each touched connection is woken once a batch. Where they are few, their
-//!   answers are sent here: a synchronous client does not wait for a second thread. Of a crowd, those that the
-//!   budget leaves are the first ones of the next batch.
-//! * What a batch has for other members leaves before the disk hears of it: all logs sync side by side.
-//! * Disk operations leave in the order in which the state machine made them. The loop waits for the disk only where
-//!   nobody could go on without it: on the core thread of a standalone server, while the log is at rest.
-//! * When the storage has failed nothing is served any more: connections are closed, and what was not durable is
-//!   answered by nobody.
+//! * The loop does not sleep while messages are left or work is due. It checks its inbox between any two
+//!   steps of long-running work.
+//! * Packets for other members are sent before the local disk receives the batch, so that all members sync
+//!   their logs in parallel.
+//! * Disk operations are executed in the order in which the state machine produced them.
+//! * The loop blocks on the disk only on the core thread of a standalone server, and only if the disk thread
+//!   has nothing left to write. No request could make progress without the disk in that case.
+//! * After a storage failure nothing is served. All connections are closed, and writes that were not durable
+//!   get no reply.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,49 +49,55 @@ use crate::replica::{Conn, DiskDone, DiskOp, StorageState};
 use crate::server::clients::front::Front;
 use crate::types::{Instant, Now};
 
-/// A state machine and its surroundings.
+/// The state machine, and the handles through which the core loop reaches other threads.
 pub struct Core<M, D: Disk> {
-    /// The state machine.
     pub machine: M,
-    /// What comes in.
+    /// Incoming messages.
     pub inbox: Arc<Queue<CoreMessage>>,
     pub disk: Arc<DiskService<D>>,
-    /// The way to the snapshot thread: a snapshot is due.
+    /// The snapshot thread's inbox. Pushing an item requests a snapshot.
     pub snapshots: Arc<Queue<()>>,
-    /// Tells the snapshot thread that messages or committed transactions are left for the next batch.
+    /// Set while messages or committed transactions are left over for the next batch. The snapshot thread
+    /// then yields to the core loop.
     pub behind: Arc<AtomicBool>,
-    /// In front of the state machine.
+    /// All client input passes through the throttle before it reaches the state machine.
     pub throttle: RequestThrottle,
-    /// Where connections are.
+    /// The service that handles client connections.
     pub front: Arc<Front>,
-    /// Told once, when the server cannot go on, why.
+    /// Called at most once, with the reason, when the server cannot continue.
     pub on_failure: Box<dyn FnMut(String) + Send>,
 }
 
-/// The loop, from batch to batch.
+/// The core loop and the state that it keeps between batches.
 pub struct CoreLoop<M, D: Disk> {
     core: Core<M, D>,
     timing: BatchTiming,
+    /// Reusable buffer for the messages taken from the inbox.
     batch: Vec<CoreMessage>,
-    /// What earlier batches left.
+    /// Messages left over from earlier batches.
     backlog: Backlog,
     ops: Vec<DiskOp>,
-    /// `ops` on their way to the disk thread.
+    /// Reusable buffer for passing `ops` to the disk thread.
     work: Vec<DiskWork<D>>,
-    /// Transactions that the disk has and has not written. On a member, whose disk gives some up, it says nothing.
+    /// Number of transactions that were passed to the disk and are not written yet. Meaningful only on a
+    /// standalone server, because a member also issues other operations, and its disk may abandon appends.
     unwritten: u64,
+    /// Connections that have new output and have not been woken yet.
     touched: Vec<Arc<Conn>>,
+    /// Shares of the large-request budget. Each is released once its connection has no request in flight.
     large: Vec<(Arc<Conn>, LargeGuard)>,
     storage: StorageState,
+    /// A restore that is waiting for the requests in flight to complete.
     restoring: Option<Box<Restoring>>,
-    /// The inbox takes nothing in any more, and nothing is left in it.
+    /// Whether the inbox is closed and empty.
     closed: bool,
+    /// Whether `CoreMessage::Finish` has been received.
     finishing: bool,
     failed: bool,
 }
 
 impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
-    /// What the state machine has to say at its start is handed on.
+    /// Creates the loop and flushes the state machine's initial output.
     pub fn new(core: Core<M, D>) -> CoreLoop<M, D> {
         let timing = BatchTiming::new(Arc::clone(&core.front.metrics), core.machine.node().last_proposed());
         let mut first = CoreLoop {
@@ -105,10 +120,13 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         first
     }
 
-    /// Handles messages until the budget is spent; how many. What is left of `batch` waits.
+    /// Handles messages until the time slice is used up, and returns how many were handled. The rest of
+    /// `batch` is moved to the backlog.
     fn handle_messages(&mut self, batch: &mut Vec<CoreMessage>, now: Now) -> usize {
         let (mut handled, mut messages) = (0, batch.drain(..));
         if self.backlog.is_empty() {
+            // Common case: with no backlog, handle the messages in arrival order without sorting them into
+            // lanes.
             let budget = TimeSlice::new(now.mono);
             while let Some(message) = messages.next() {
                 self.handle(message, &budget, now);
@@ -119,6 +137,8 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             }
             messages.for_each(|message| self.backlog.push(message));
         } else {
+            // New messages must not overtake the backlog. Each lane gets half of the time, the ensemble
+            // first.
             messages.for_each(|message| self.backlog.push(message));
             handled += self.work_off(now, Backlog::next_of_ensemble);
             handled += self.work_off(clock::now(), Backlog::next_of_clients);
@@ -126,7 +146,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         handled
     }
 
-    /// Handles messages of one lane until its half of the budget is spent; how many.
+    /// Handles messages from one lane for up to half a time slice, and returns how many were handled.
     fn work_off(&mut self, now: Now, next: fn(&mut Backlog) -> Option<CoreMessage>) -> usize {
         let (mut handled, budget) = (0, TimeSlice::half(now.mono));
         while let Some(message) = next(&mut self.backlog) {
@@ -149,16 +169,19 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
                 let mut packets = packets.into_iter();
                 machine.handle_packets(link, &mut packets, budget, now);
                 if packets.len() > 0 {
+                    // The time slice ran out. The remaining packets keep the `charge`, so the link cannot
+                    // read further ahead.
                     let packets = packets.collect();
                     self.backlog.put_back(CoreMessage::Packets { link, packets, charge });
                 }
             }
             CoreMessage::Disk(answers) => self.handle_disk(answers, now),
             CoreMessage::Restore(restoring) if !M::RESTORES => {
-                drop(restoring.refuse("this is a member of an ensemble"));
+                drop(restoring.refuse("a member of an ensemble cannot be restored while it is running"));
             }
             CoreMessage::Restore(restoring) => {
-                // Nothing new comes, and what is under way finds its end.
+                // Close all connections and admit no new ones. The restore runs once the requests in flight
+                // have completed.
                 self.core.front.restores(true);
                 self.restoring = Some(restoring);
             }
@@ -190,23 +213,25 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         }
     }
 
-    /// Nothing can be promised any more.
+    /// Stops serving after a fatal error and requests a shutdown. Only the first call has an effect.
     fn fail(&mut self, why: &str) {
         if !std::mem::replace(&mut self.failed, true) {
             self.core.front.metrics.unrecoverable_error_count.inc();
             error!("{why}");
-            error!("nothing can be promised any more, {}", M::ON_FAILURE);
+            error!("writes can no longer be made durable; {}", M::ON_FAILURE);
             self.core.front.stop();
             self.core.front.kill_all(Kill::NotServing);
             (self.core.on_failure)(why.to_owned());
         }
     }
 
-    /// What came of a batch goes to other members, to the disk and to the connections.
+    /// Dispatches the state machine's output to other members, to the disk and to client connections.
     fn hand_on(&mut self, caller: Caller) {
+        // An inline append makes room in the throttle, which can admit more writes. Repeat until there are no
+        // operations left or they have to go to the disk thread.
         loop {
             if let Err(why) = self.core.machine.take_disk_ops(&mut self.ops) {
-                // What is not written is not acknowledged.
+                // Dropping the operations ensures that they are never acknowledged.
                 self.ops.clear();
                 self.fail(&why);
             }
@@ -226,30 +251,35 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         self.timing.end(Step::CoreOutputs);
     }
 
-    /// Writes appends at once where that holds up nobody; true when they are written.
+    /// Writes the pending appends on this thread if that delays no other work. Returns `true` if it did.
     fn append_now(&mut self, caller: Caller) -> bool {
         let may_wait = M::APPENDS_INLINE && caller == Caller::CoreThread;
+        // Writing while the disk thread still has unwritten transactions would reorder the log.
         if !may_wait || self.unwritten > 0 || self.ops.len() > WRITTEN_BY_CORE {
             return false;
         }
         let appends = self.ops.len() as u64;
         self.timing.end(Step::CoreOutputs);
         let Some(answers) = self.core.disk.append_now(&mut self.ops) else { return false };
+        // `handle_disk` subtracts the transactions that were actually written.
         self.unwritten = appends;
         let now = clock::now();
         self.timing.begin(now.mono);
         self.handle_disk(answers, now);
-        self.core.throttle.advance(&mut self.core.machine, now); // there is room again
+        // Completed writes have made room for throttled requests.
+        self.core.throttle.advance(&mut self.core.machine, now);
         true
     }
 
-    /// Connections with replies send them.
+    /// Sends the queued replies and events, or wakes the connections' tasks to do so.
     fn answer(&mut self) {
         self.core.machine.take_dirty_conns(&mut self.touched);
         let touched = &mut self.touched;
         if touched.len() <= SENT_BY_CORE {
             self.timing.sends(touched.len(), || touched.drain(..).for_each(|conn| conn.send()));
         } else {
+            // Waking thousands of tasks takes time too. Connections that do not fit into this slice stay at
+            // the front of the list for the next batch.
             let (budget, mut woken) = (TimeSlice::half(clock::mono()), 0);
             for conns in touched.chunks(WOKEN_AT_ONCE) {
                 conns.iter().for_each(|conn| conn.wake());
@@ -265,15 +295,15 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         }
     }
 
-    /// Replaces the state as soon as nothing is under way.
+    /// Runs a pending restore once nothing is in flight, or refuses it if that takes too long.
     fn restore(&mut self, now: Now) {
         let Some(restoring) = self.restoring.take() else { return };
         let quiet = self.unwritten == 0 && self.is_idle();
         let outcome = match quiet {
-            _ if self.failed => restoring.refuse("the disk failed"),
+            _ if self.failed => restoring.refuse("cannot restore because the disk has failed"),
             true => self.core.machine.restore(*restoring, now),
             false if restoring.is_late() => {
-                restoring.refuse("requests are under way that do not end: ask again")
+                restoring.refuse("timed out waiting for requests in flight to complete: try again")
             }
             false => return self.restoring = Some(restoring),
         };
@@ -283,7 +313,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         }
     }
 
-    /// Are all requests worked off?
+    /// Returns whether every request that the loop has taken in has been processed.
     fn is_idle(&self) -> bool {
         self.core.machine.in_process() == 0 && self.core.throttle.is_empty() && self.backlog.is_empty()
     }
@@ -315,6 +345,7 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
 
     fn deadline(&self) -> Instant {
         if !self.backlog.is_empty() || !self.touched.is_empty() {
+            // A deadline in the past makes the executor run the loop again without sleeping.
             return Instant::default();
         }
         let tick = clock::mono() + Duration::from_millis(CORE_TICK_MS);
@@ -326,6 +357,7 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
     }
 
     fn is_finished(&self) -> bool {
+        // Requests in flight cannot complete after a failure or without a role, so do not wait for them.
         let over = self.is_idle() || self.failed || !self.core.front.has_role();
         self.touched.is_empty() && (self.closed && self.backlog.is_empty() || self.finishing && over)
     }

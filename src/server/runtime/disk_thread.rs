@@ -1,11 +1,16 @@
-//! The disk of a running server, and the thread that carries out what the core wants of it.
+//! The disk thread, which executes the core loop's disk operations.
+//!
+//! The thread takes all queued operations at once, so the transactions that arrived during one sync share the
+//! next write and sync (group commit). About once a second it also updates the durable marks and checks the
+//! free space.
 //!
 //! # Invariants
 //!
-//! * Operations are carried out in the order in which they were made: the core does so itself
-//!   only while nothing that it handed over is unwritten.
-//! * What is staged is there before the operation that installs it.
-//! * A step writes the log once. The core hears of it before the next write begins.
+//! * Operations are executed in the order in which they were produced. The core thread writes the log itself
+//!   only when nothing that it queued is still unwritten.
+//! * A received snapshot is staged before the operation that installs it is executed.
+//! * A group that is too large for one write is split, and the result of each write is sent to the core loop
+//!   before the next write begins.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,30 +33,31 @@ use crate::storage::StorageError;
 use crate::storage::log::format::FRAME;
 use crate::types::{Instant, LinkId};
 
-/// What the disk thread is told.
+/// A message to the disk thread.
 pub enum DiskWork<D: Disk> {
-    /// Carry this out, which was handed over then.
+    /// Execute an operation that was queued at the given time.
     Op(DiskOp, Instant),
-    /// Keep a snapshot that a link brought until it is to be installed.
+    /// Keep a snapshot that was received over a link, until the core loop asks to install it.
     Stage(LinkId, Box<Staged<D>>),
-    /// A snapshot that was coming could not be written.
+    /// An incoming snapshot could not be written.
     NotReceived(StorageError),
     /// Remove old snapshots and logs.
     Purge,
-    /// Settle and end.
+    /// Bring the durable marks up to date and exit.
     Finish,
 }
 
-/// The disk of a running server.
+/// The storage of a running server. It is shared because the core thread of a standalone server may also
+/// write to it.
 pub struct DiskService<D: Disk> {
-    /// What waits for the thread.
+    /// Work for the disk thread.
     pub inbox: Queue<DiskWork<D>>,
     worker: Mutex<MemberWorker<D>>,
     activity: LogActivity,
 }
 
 impl<D: Disk> DiskService<D> {
-    /// Goes on with what a start found.
+    /// Wraps `worker`, which owns the storage that was recovered at startup.
     pub fn new(
         worker: MemberWorker<D>,
         metrics: Arc<Metrics>,
@@ -61,8 +67,10 @@ impl<D: Disk> DiskService<D> {
         DiskService { inbox: Queue::default(), worker: Mutex::new(worker), activity }
     }
 
-    /// Carries out appends on the calling thread; `ops` is empty afterwards. `None`, and nothing is done, if the
-    /// disk is in use, if they are more than one write, or if the operator wants batches to wait for company.
+    /// Executes appends on the calling thread, leaving `ops` empty.
+    ///
+    /// Returns `None` and does nothing if the disk is in use, if the appends need more than one write, or if
+    /// `flushDelay` is set.
     pub fn append_now(&self, ops: &mut Vec<DiskOp>) -> Option<Vec<DiskDone>> {
         if self.activity.settings.flush_delay > 0 || one_write(ops) < ops.len() {
             return None;
@@ -71,19 +79,22 @@ impl<D: Disk> DiskService<D> {
         Some(self.activity.measure(ops.len(), &[], || worker.handle(ops)))
     }
 
-    /// Puts a snapshot in place of everything, on the calling thread; nothing is under way.
+    /// Replaces the stored database with a staged snapshot, on the calling thread. No transaction may be in
+    /// flight.
     ///
     /// # Errors
     ///
-    /// Why not: then nothing is promised any more.
+    /// Returns the reason for the failure, which is fatal: nothing can be made durable afterwards.
     pub fn install(&self, staged: Staged<D>) -> Result<Box<Recovered>, String> {
+        // A standalone server has no links, so any id will do to match the staged snapshot with the
+        // operation.
         let link = LinkId(0);
         let mut worker = self.worker.lock();
         worker.stage(link, staged);
         match self.activity.maintain(|| worker.handle(&mut vec![DiskOp::Install { link }])).pop() {
             Some(DiskDone::Reloaded { recovered, .. }) => Ok(recovered),
             Some(DiskDone::Failed(why)) => Err(why),
-            other => Err(format!("bug: a snapshot was to be installed, and the disk says {other:?}")),
+            other => Err(format!("bug: unexpected result from installing a snapshot: {other:?}")),
         }
     }
 }
@@ -102,17 +113,17 @@ impl<D: Disk> LogService for DiskService<D> {
     }
 }
 
-/// What the disk thread works with.
+/// The state of the disk thread.
 pub struct DiskThread<D: Disk> {
     pub disk: Arc<DiskService<D>>,
-    /// The way back to the core, which may run on this thread.
+    /// Delivers results to the core loop, and runs the loop on this thread if it is idle.
     pub core: Arc<dyn Submit>,
-    /// The way back to the core thread.
+    /// The core loop's inbox. Pushing to it wakes the core thread and never runs the loop on this thread.
     pub inbox: Arc<Queue<CoreMessage>>,
 }
 
 impl<D: Disk> DiskThread<D> {
-    /// Works until it is told to finish.
+    /// Runs until `DiskWork::Finish` is received.
     pub fn run(self) {
         let idle = Duration::from_millis(LOG_IDLE_MS);
         let (mut work, mut ops, mut since) = (Vec::new(), Vec::new(), Vec::new());
@@ -121,7 +132,9 @@ impl<D: Disk> DiskThread<D> {
         loop {
             let taken = disk.inbox.take(&mut work, Some(idle));
             let mut ends = self.sort(&mut work, &mut ops, &mut since) || taken == Taken::Closed;
-            // Transactions wait for company, where the operator wants that; everything else is urgent.
+            // With `flushDelay`, wait for more transactions to join the group. `since` has one entry per
+            // append, so the lengths differ as soon as there is any other operation, and those must not be
+            // delayed.
             while !ends
                 && ops.len() == since.len()
                 && let Some(wait) = disk.activity.group_commit_delay(ops.len(), flushed)
@@ -134,7 +147,8 @@ impl<D: Disk> DiskThread<D> {
                 answers = self.carry_out(&mut ops, &mut since);
                 flushed = clock::mono();
             }
-            // About once a second: how much room is left, and whether what waits for it fits now.
+            // About once a second, update the durable marks, check the free space, and retry any operations
+            // that are waiting for space.
             if clock::mono().since(checked) >= idle {
                 checked = clock::mono();
                 answers.extend(disk.activity.maintain(|| {
@@ -156,7 +170,9 @@ impl<D: Disk> DiskThread<D> {
         }
     }
 
-    /// Carries out `ops`, whose appends were handed over at `since`; the answers of the last step.
+    /// Executes `ops` in as many writes as needed. `since` holds the time at which each append was queued.
+    ///
+    /// Returns the results of the last write. Those of earlier writes are sent to the core loop immediately.
     fn carry_out(&self, ops: &mut Vec<DiskOp>, since: &mut Vec<Instant>) -> Vec<DiskDone> {
         loop {
             let mut rest = ops.split_off(one_write(ops));
@@ -172,7 +188,8 @@ impl<D: Disk> DiskThread<D> {
         }
     }
 
-    /// The core hears of it on this thread, unless more waits for the disk.
+    /// Delivers results to the core loop. If the disk has no more work, this thread may run the loop itself,
+    /// which saves waking the core thread.
     fn answer(&self, answers: Vec<DiskDone>) {
         if answers.is_empty() {
             return;
@@ -185,7 +202,8 @@ impl<D: Disk> DiskThread<D> {
         }
     }
 
-    /// Sorts what came; true when it is the end.
+    /// Moves the operations in `work` to `ops` and handles all other items immediately. Returns `true` if the
+    /// thread was asked to finish.
     fn sort(&self, work: &mut Vec<DiskWork<D>>, ops: &mut Vec<DiskOp>, since: &mut Vec<Instant>) -> bool {
         let mut ends = false;
         for item in work.drain(..) {
@@ -195,7 +213,7 @@ impl<D: Disk> DiskThread<D> {
                     ops.push(op);
                 }
                 DiskWork::Stage(link, staged) => self.disk.worker.lock().stage(link, *staged),
-                // The next look at the disk, within a second, tells the core.
+                // The periodic check reports a failure to the core loop within a second.
                 DiskWork::NotReceived(e) => self.disk.worker.lock().not_received(e),
                 DiskWork::Purge => self.purge(),
                 DiskWork::Finish => ends = true,
@@ -204,7 +222,8 @@ impl<D: Disk> DiskThread<D> {
         ends
     }
 
-    /// The log is at rest: its durable marks become exact.
+    /// Makes the durable marks exact if anything has been written since the last call. Called when the log is
+    /// idle and at shutdown.
     fn settle(&self) {
         if self.disk.activity.take_unsettled() {
             self.disk.activity.maintain(|| self.disk.worker.lock().settle());
@@ -217,7 +236,8 @@ impl<D: Disk> DiskThread<D> {
     }
 }
 
-/// How many operations from the front need no more than one write of the log; the first one in any case.
+/// Returns how many of the leading operations fit into one write of the log. The first operation always
+/// counts, however large it is.
 fn one_write(ops: &[DiskOp]) -> usize {
     let mut bytes = 0;
     let too_many = ops.iter().position(|op| {

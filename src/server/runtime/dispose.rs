@@ -1,9 +1,9 @@
-//! Frees what is large somewhere else.
+//! Frees large data structures on a separate thread.
 //!
-//! A tree of 20 million znodes takes seconds to free, and neither the core nor a link has so much time.
+//! Freeing a tree of 20 million znodes takes seconds, which is too long to block the core loop or a link.
 
-/// Drops `value` on a thread of its own.
+/// Drops `value` on a new thread.
 pub fn dispose<T: Send + 'static>(value: T) {
-    // Without a thread it is dropped here: there is no other place.
+    // If the thread cannot be spawned, the closure and `value` are dropped on this thread instead.
     let _ = std::thread::Builder::new().name("dispose".to_owned()).spawn(move || drop(value));
 }

@@ -1,8 +1,9 @@
 //! Closes the client connections of a stopping member gradually.
 //!
-//! Every client that is closed connects to another member, shakes hands, authenticates and sets its watches again. If
-//! thousands do so at the same moment, they delay each other and the clients that are there already. A request that is in
-//! flight when its connection is closed ends with an unknown outcome, so a busy connection is given a moment to become idle.
+//! Every disconnected client connects to another member, completes the handshake, authenticates and sets its
+//! watches again. If thousands do so at the same moment, they delay each other and the clients that are
+//! already there. A request that is in flight when its connection is closed has an unknown outcome, so a busy
+//! connection is given a moment to become idle.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use crate::os::clock;
 use crate::replica::{Conn, Phase};
 use crate::server::clients::front::Front;
 
-/// Whether the member has enough clients to be drained, and other members that can take them.
+/// Returns whether the member has enough clients to make draining useful, and other members can take them
+/// over.
 pub(super) fn is_worthwhile(front: &Front) -> bool {
     let Some(status) = front.ensemble_status() else { return false };
     let has_quorum = front.serving().is_some() && status.role().leader.is_some();
@@ -41,11 +43,11 @@ pub(super) fn close_connections(front: &Front, limit: Duration) {
 
 /// Decides when each connection is closed. Times are measured from the start of the drain.
 struct Schedule<C> {
-    /// Connections with the time at which their turn comes, the latest first.
+    /// Connections whose scheduled time has not come yet, with that time. The latest comes first.
     later: Vec<(Duration, C)>,
-    /// Connections that have been busy since their turn came.
+    /// Connections that have been busy ever since their scheduled time.
     busy: Vec<(Duration, C)>,
-    /// How long after its turn a busy connection is closed regardless.
+    /// How long after its scheduled time a connection is closed even if it is still busy.
     patience: Duration,
 }
 
@@ -53,6 +55,8 @@ impl<C> Schedule<C> {
     fn new(connections: Vec<C>, limit: Duration) -> Self {
         let patience = Duration::from_millis(DRAIN_BUSY_MS).min(limit / 2);
         let count = u32::try_from(connections.len()).unwrap_or(u32::MAX).max(1);
+        // Shorten the interval if necessary, so that even the last connection's grace period ends within
+        // `limit`.
         let interval = Duration::from_millis(DRAIN_INTERVAL_MS).min((limit - patience) / count);
         let turns = (0..count).rev().map(|place| interval * place);
         Schedule { later: turns.zip(connections).collect(), busy: Vec::new(), patience }

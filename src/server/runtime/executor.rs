@@ -1,16 +1,18 @@
-//! Who runs the core loop: its own thread, or the thread that submits a message while the loop is idle.
+//! Decides which thread runs the core loop: the dedicated core thread, or a thread that submits a message
+//! while the loop is idle.
 //!
-//! A write passes the cores of several members, one after the other. If each of them had to wake a thread for it, most
-//! of the time of a write would go into waking; so a thread that has a message and finds the loop idle runs it. The core
-//! thread keeps the time, and takes over when there is much.
+//! A write passes through the core loops of several members in turn. If each of them had to wake a thread,
+//! the wake-ups would account for most of the write's latency. A thread that submits a message and finds the
+//! loop idle therefore runs one iteration itself. The core thread handles timeouts, and takes over whenever
+//! messages queue up.
 //!
 //! # Invariants
 //!
-//! * One thread at a time runs the loop, and it takes messages in the order in which they came.
-//! * A message that is submitted while another thread runs the loop is not forgotten: that thread looks again after it
-//!   let go.
-//! * The core thread wakes no later than the loop wants, whichever thread ran it last.
-//! * Only the core thread may wait for the disk.
+//! * Only one thread at a time runs the loop, and it takes messages from the inbox in arrival order.
+//! * A message that is submitted while another thread runs the loop is not lost, because that thread checks
+//!   the inbox again after releasing the lock.
+//! * The core thread wakes no later than the loop's deadline, regardless of which thread ran the loop last.
+//! * Only the core thread may block on the disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,57 +25,59 @@ use super::vital::Vital;
 use crate::os::clock;
 use crate::types::Instant;
 
-/// Takes a message, and may run the core loop for it on the calling thread.
+/// Delivers messages to the core loop.
 pub trait Submit: Send + Sync {
-    /// Hands it in.
+    /// Queues `message`, and may run the core loop on the calling thread.
     fn submit(&self, message: CoreMessage);
 }
 
-/// Which thread runs the loop.
+/// The kind of thread that is running the loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Caller {
-    /// Its own: it may wait for the disk.
+    /// The dedicated core thread, which may block on the disk.
     CoreThread,
-    /// One that submitted a message and has other work.
+    /// A thread that submitted a message. It has other work to do and must not block.
     Submitter,
 }
 
-/// A loop that an executor runs, batch by batch.
+/// A loop that an executor runs one iteration at a time.
 pub trait EventLoop: Send {
-    /// Takes the messages that wait in the inbox, and does what is due.
+    /// Handles the messages in the inbox and any work that is due.
     fn run_once(&mut self, caller: Caller);
 
-    /// Until then nothing has to be done, if nothing comes.
+    /// Returns when the loop must run next if no message arrives.
     fn deadline(&self) -> Instant;
 
-    /// The core thread slept since then for `patience`, and nothing woke it.
+    /// Reports that the core thread went to sleep at `since` and was not woken before its timeout `patience`
+    /// expired.
     fn overslept(&self, since: Instant, patience: Duration);
 
-    /// Nothing is under way, and nothing more may come.
+    /// Returns whether the loop has finished its work and should not run again.
     fn is_finished(&self) -> bool;
 }
 
 /// Runs an event loop on the core thread, or on threads that submit messages.
 pub struct CallerRunsExecutor<L> {
-    /// What comes in.
+    /// The loop's inbox.
     pub inbox: Arc<Queue<CoreMessage>>,
-    /// Empty before the start and after the end.
+    /// `None` before the loop starts and after it has finished. The thread that holds this lock runs the
+    /// loop.
     running: Mutex<Option<Running<L>>>,
 }
 
 struct Running<L> {
     event_loop: L,
-    /// When the core thread wakes by itself.
+    /// When the core thread's current sleep times out.
     wakes: Instant,
 }
 
 impl<L: EventLoop> CallerRunsExecutor<L> {
-    /// Nothing runs before [`CallerRunsExecutor::run`], what comes waits.
+    /// Creates an executor. Messages stay in `inbox` until [`CallerRunsExecutor::run`] is called.
     pub fn new(inbox: Arc<Queue<CoreMessage>>) -> CallerRunsExecutor<L> {
         CallerRunsExecutor { inbox, running: Mutex::new(None) }
     }
 
-    /// The core thread: runs the loop until it is finished.
+    /// The body of the core thread. Returns when the loop has finished.
     pub fn run(&self, event_loop: L) {
         *self.running.lock() = Some(Running { event_loop, wakes: Instant::default() });
         loop {
@@ -84,6 +88,7 @@ impl<L: EventLoop> CallerRunsExecutor<L> {
                 running.wakes = running.event_loop.deadline();
                 running.wakes.since(asleep)
             };
+            // The lock is released during the wait, so that submitters can run the loop.
             let woken = self.inbox.wait(patience);
             let mut running = self.running.lock();
             let Some(Running { event_loop, .. }) = running.as_mut() else { return };
@@ -92,7 +97,8 @@ impl<L: EventLoop> CallerRunsExecutor<L> {
             }
             event_loop.run_once(Caller::CoreThread);
             if event_loop.is_finished() {
-                // Links and connections that end with it may have something to say: not while this is locked.
+                // Dropping the loop closes links and connections, which may submit messages. Release the lock
+                // first.
                 let over = running.take();
                 drop(running);
                 return drop(over);
@@ -102,20 +108,23 @@ impl<L: EventLoop> CallerRunsExecutor<L> {
 }
 
 impl<L: EventLoop> Submit for CallerRunsExecutor<L> {
-    /// Hands a message in that makes little work, and runs the loop if it is idle.
+    /// Queues a message and runs the loop if it is idle. Use this only for messages that are cheap to handle.
     fn submit(&self, message: CoreMessage) {
         if self.inbox.push_silent(message) != 1 {
-            // There is more than this, or nobody takes anything any more.
+            // Other messages are already queued, or the inbox is closed. Leave the work to the core thread.
             return self.inbox.notify();
         }
-        // Whichever thread runs the loop at the moment looks again when it is done.
+        // If another thread holds the lock, it checks the inbox again after releasing it.
         let Some(mut running) = self.running.try_lock() else { return };
         let done = running.as_mut().is_some_and(|Running { event_loop, wakes }| {
+            // A panic in the loop must abort the process, whichever thread it happens on.
             let _vital = Vital;
             event_loop.run_once(Caller::Submitter);
             !event_loop.is_finished() && event_loop.deadline() >= *wakes
         });
         drop(running);
+        // Wake the core thread if the loop has finished, if its deadline is now earlier than the core
+        // thread's timeout, or if more messages arrived in the meantime.
         if !(done && self.inbox.is_empty()) {
             self.inbox.notify();
         }
@@ -130,12 +139,12 @@ mod tests {
     use crate::replica::DiskDone;
     use crate::server::runtime::queue::Taken;
 
-    /// What the loop was told.
+    /// What the test loop has observed.
     #[derive(Default)]
     struct Notes {
         seen: Mutex<Vec<String>>,
         busy: AtomicBool,
-        /// By others than the core thread.
+        /// Number of messages handled on threads other than the core thread.
         by_submitters: AtomicUsize,
     }
 
@@ -188,7 +197,7 @@ mod tests {
         CoreMessage::Disk(vec![DiskDone::Failed(text)])
     }
 
-    /// An executor with a core thread.
+    /// Creates an executor and starts its core thread.
     fn started() -> (Arc<CallerRunsExecutor<Recorder>>, Arc<Notes>, std::thread::JoinHandle<()>) {
         let executor = Arc::new(CallerRunsExecutor::new(Arc::new(Queue::default())));
         let notes = Arc::new(Notes::default());
@@ -238,7 +247,7 @@ mod tests {
         executor.submit(CoreMessage::Finish);
         core.join().expect("no panic");
         executor.submit(message("late".to_owned()));
-        assert_eq!(notes.seen.lock().len(), senders * each, "nobody works any more");
+        assert_eq!(notes.seen.lock().len(), senders * each, "messages are not handled after the loop has finished");
     }
 
     #[test]
@@ -261,7 +270,7 @@ mod tests {
         executor.submit(message("soon".to_owned()));
         let deadline = std::time::Instant::now() + Duration::from_secs(60);
         while notes.seen.lock().len() < 2 {
-            assert!(std::time::Instant::now() < deadline, "what is due is done");
+            assert!(std::time::Instant::now() < deadline, "the timeout never fired");
             std::thread::sleep(Duration::from_millis(1));
         }
         assert_eq!(*notes.seen.lock(), ["soon", "due"]);

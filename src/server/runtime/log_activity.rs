@@ -1,9 +1,9 @@
-//! What the log is doing: whether it is busy, how long a batch waits for company, and what an operator is told of
-//! purges and of the room left.
+//! Bookkeeping around the transaction log: whether a write is in progress, how long it takes, how long a
+//! group commit waits, and log lines about purges and free space.
 //!
 //! # Invariants
 //!
-//! * While something is written the log is busy, whichever thread writes.
+//! * The log is marked as busy during every write, whether the disk thread or the core thread performs it.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -19,23 +19,26 @@ use crate::os::{clock, medium};
 use crate::replica::StorageState;
 use crate::types::Instant;
 
-/// The activity of one log.
+/// Tracks and times the work on the transaction log.
 pub struct LogActivity {
-    /// How the log is kept.
+    /// The storage settings.
     pub settings: settings::Storage,
     metrics: Arc<Metrics>,
     busy: AtomicBool,
+    /// Whether anything has been written since the durable marks were last made exact.
     unsettled: AtomicBool,
 }
 
 impl LogActivity {
-    /// At rest.
+    /// Creates the tracker for an idle log.
     pub fn new(metrics: Arc<Metrics>, settings: settings::Storage) -> LogActivity {
         LogActivity { settings, metrics, busy: AtomicBool::new(false), unsettled: AtomicBool::new(false) }
     }
 
-    /// Does `work`, which writes so many transactions and syncs, or something else if there are none. `since`:
-    /// when those that waited for a thread were handed over.
+    /// Runs `work` with the log marked as busy, and records its duration.
+    ///
+    /// `transactions` is the number of transactions that `work` writes and syncs, or zero if it does
+    /// something else. `since` holds the times at which they were queued for the disk thread.
     pub fn measure<T>(&self, transactions: usize, since: &[Instant], work: impl FnOnce() -> T) -> T {
         let step = if transactions > 0 { Step::DiskAppend } else { Step::DiskOther };
         self.busy.store(true, Ordering::Relaxed);
@@ -49,24 +52,29 @@ impl LogActivity {
         done
     }
 
-    /// Does `work` that nobody asked for: room, marks, purges.
+    /// Runs and times maintenance work, such as checking the free space, updating the durable marks or
+    /// purging.
     pub fn maintain<T>(&self, work: impl FnOnce() -> T) -> T {
         self.step(Step::DiskOther, work).0
     }
 
-    /// Does `work`; when it began and how long it took.
+    /// Runs `work`, and returns its result, its start time and its duration.
     fn step<T>(&self, step: Step, work: impl FnOnce() -> T) -> (T, Instant, Duration) {
         let start = StepStart::new(clock::mono());
         let done = work();
         let (took, waited) = (clock::mono().since(start.at), medium::take_waited());
+        // Time spent blocked on the device is recorded separately from the server's own processing time.
         self.metrics.steps.record(step, start, took.saturating_sub(waited));
         self.metrics.steps.record_sync(waited);
         (done, start.at, took)
     }
 
-    /// How long so many transactions wait for the next one before they are written: not at all unless the operator wants
-    /// that. `flushed`: when some were written last. (`SyncRequestProcessor`: `flushDelay` since the last flush,
-    /// `maxWriteQueuePollTime` for the next request, `maxBatchSize` at most.)
+    /// Returns how long a group of `transactions` should wait for another one, or `None` to write it now.
+    /// `flushed` is the time of the previous write.
+    ///
+    /// This follows ZooKeeper's `SyncRequestProcessor`. There is no delay unless `flushDelay` is set. If it
+    /// is, the group is written when `flushDelay` has passed since the previous write, when no request has
+    /// arrived for `maxWriteQueuePollTime`, or when it reaches `maxBatchSize`.
     pub fn group_commit_delay(&self, transactions: usize, flushed: Instant) -> Option<Duration> {
         let full = self.settings.max_batch_size.map_or(usize::MAX, |n| n as usize);
         if self.settings.flush_delay == 0 || transactions == 0 || transactions >= full {
@@ -77,17 +85,18 @@ impl LogActivity {
         Some(left.min(next)).filter(|wait| !wait.is_zero())
     }
 
-    /// Is something written right now?
+    /// Returns whether a write is in progress.
     pub fn is_busy(&self) -> bool {
         self.busy.load(Ordering::Relaxed)
     }
 
-    /// Was something written since the last call, so that durable marks are to be made exact?
+    /// Returns whether anything has been written since the last call, in which case the durable marks need to
+    /// be made exact.
     pub fn take_unsettled(&self) -> bool {
         self.unsettled.swap(false, Ordering::Relaxed)
     }
 
-    /// Says what a purge removed.
+    /// Logs the result of a purge.
     pub fn purged<W: Display, E: Display>(removed: Result<Vec<W>, E>) {
         match removed {
             Ok(removed) => removed.iter().for_each(|what| info!("purge: {what}")),
@@ -96,17 +105,18 @@ impl LogActivity {
     }
 }
 
-/// The storage is in this state now; false if it was before. What changes for clients is said.
+/// Sets `before` to `now` and logs what the change means for clients. Returns whether the state changed.
 pub fn storage_is(before: &mut StorageState, now: StorageState) -> bool {
     if std::mem::replace(before, now) == now {
         return false;
     }
     match now {
-        StorageState::Good => info!("disk: there is room again; everything is served"),
+        StorageState::Good => info!("disk: space is available again; all requests are accepted"),
         StorageState::Full => warn!(
-            "disk: no room for the transaction log; creates and growing writes are refused, \
-             reads, deletes and closes go on: free some space"
+            "disk: no space left for the transaction log; creates and writes that add data are refused, \
+             while reads, deletes and closing sessions still work: free some space"
         ),
+        // The core loop logs a failure together with its cause.
         StorageState::Failed => {}
     }
     true
@@ -134,18 +144,18 @@ mod tests {
         assert_eq!(
             activity(60_000, None).group_commit_delay(100_000, now),
             Some(Duration::from_secs(20)),
-            "for the next one"
+            "limited by maxWriteQueuePollTime"
         );
         assert!(
             activity(10_000, Some(10)).group_commit_delay(9, now) <= Some(Duration::from_secs(10)),
-            "for all of them"
+            "limited by flushDelay"
         );
         assert_eq!(activity(60_000, Some(10)).group_commit_delay(10, now), None);
         let long_ago = Instant::default();
         assert_eq!(
             activity(1, None).group_commit_delay(1, long_ago),
             None,
-            "who comes after a rest is written at once"
+            "the first transaction after an idle period is written at once"
         );
     }
 }

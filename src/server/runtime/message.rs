@@ -1,4 +1,4 @@
-//! What the core loop is told.
+//! The messages that other threads send to the core loop.
 
 use std::sync::Arc;
 
@@ -12,25 +12,26 @@ use crate::types::LinkId;
 
 /// A message to the core loop.
 pub enum CoreMessage {
-    /// By a connection.
+    /// Input from a client connection.
     Input(Input),
-    /// By a connection: its request, just handed in, takes so much of the budget of large
-    /// requests until everything of it is answered.
+    /// Follows a large request and carries its share of the large-request budget. The core loop holds the
+    /// share until the connection has no request in flight.
     Large(Arc<Conn>, LargeGuard),
-    /// By the disk: what it has carried out.
+    /// Results of disk operations.
     Disk(Vec<DiskDone>),
-    /// By the connections between members.
+    /// An event from the election or quorum network, or a command for the member.
     Member(MemberInput),
-    /// By a link of a member: packets, in order.
+    /// Packets from another member.
     Packets {
         link: LinkId,
-        /// What came.
+        /// The packets, in the order in which they were received.
         packets: Vec<Packet>,
-        /// Holds the link back until it is dropped.
+        /// The buffer space that the packets occupy. The link cannot reuse it until this is dropped, which
+        /// limits how far the link reads ahead.
         charge: Charge,
     },
-    /// By an administrator: this state takes the place of the present one.
+    /// An administrator's request to replace the database.
     Restore(Box<Restoring>),
-    /// By the server: finish what is under way, then end.
+    /// The server is shutting down. Complete the requests in flight, then exit.
     Finish,
 }

@@ -1,37 +1,57 @@
-//! The threads of a running server, the same for a standalone server and for a member of an ensemble.
+//! The threads of a running server. A standalone server and an ensemble member use the same ones.
 //!
 //! ```text
-//!   connections (tokio workers)       core loop                    disk thread
-//!   reads are answered there   --->   state machine: decide  --->  append, sync, epochs, installs
-//!   everything else in batches <---   replies, events        <---  proofs
-//!                                        | due                        ^ purge
-//!                                        v                            |
-//!                                     snapshot thread  ---------------+
+//!   connections (tokio)           core loop                   disk thread
+//!   answer reads directly   --->  runs the state     ------>  appends to the log, syncs,
+//!   forward all the rest    <---  machine            <------  writes epochs, installs snapshots
+//!                        replies,     |              results        ^
+//!                        events       | snapshot due                | purge
+//!                                     v                             |
+//!                                 snapshot thread ------------------+
 //! ```
 //!
-//! | module | |
+//! # Threads and queues
+//!
+//! The core loop, the disk thread and the snapshot thread each have one inbox, a [`Queue`]. The consumer
+//! takes everything in its inbox at once, so batches grow by themselves under load. Queues are unbounded and
+//! producers never block. Backpressure is applied earlier, by not reading from a connection or a link.
+//!
+//! * The core loop owns the state machine. It takes client requests, packets from other members and disk
+//!   results, and produces packets, disk operations and replies. It normally runs on the thread named `core`,
+//!   but another thread may run it while it is idle (see [`executor`]).
+//! * The disk thread (`log`) executes disk operations in order and sends the results to the core loop.
+//!   Transactions that arrive during one sync are written together by the next one (group commit).
+//! * The snapshot thread (`snapshots`) writes snapshots at a limited rate and schedules purges.
+//!
+//! A further thread (`log background`) searches the log on behalf of learners. [`start`] and [`stop`]
+//! describe the order in which the server starts and stops.
+//!
+//! # Modules
+//!
+//! | module | purpose |
 //! |---|---|
-//! | [`start`] | from settings to a serving server |
-//! | [`stop`] | from a signal or a failure to the end |
-//! | [`vital`] | threads without which there is no server |
-//! | [`state_machine`] | what the core loop drives |
-//! | [`standalone`] | a standalone server as that; a member of an ensemble is [`super::ensemble`] |
-//! | [`core_loop`], [`message`] | one batch of the core, and what it is told |
-//! | [`backlog`] | messages that wait for the next batch, and how much one batch handles |
-//! | [`executor`] | which thread runs the core loop |
-//! | [`disk_thread`] | the log and all else that is written for the core |
+//! | [`start`] | startup, from the settings to a running server |
+//! | [`stop`] | shutdown after a signal or a fatal error |
+//! | [`vital`] | threads whose panic aborts the process |
+//! | [`state_machine`] | the interface that the core loop drives |
+//! | [`standalone`] | its standalone implementation; the one for a member is in [`super::ensemble`] |
+//! | [`core_loop`], [`message`] | one iteration of the core loop, and the messages that it receives |
+//! | [`backlog`] | the time limit of a batch, and the messages left over for the next one |
+//! | [`executor`] | decides which thread runs the core loop |
+//! | [`disk_thread`] | writes the transaction log and executes other disk operations |
 //! | [`snapshots`] | the snapshot thread |
-//! | [`snapshot_service`], [`restore`] | snapshots on demand, out and in: what can be asked, and who does it |
-//! | `drain` | a stopping member closes its client connections gradually |
-//! | [`dispose`] | large memory is freed on another thread |
-//! | [`queue`] | what lies between threads |
+//! | [`snapshot_service`], [`restore`] | on-demand snapshots and restores: interface and implementation |
+//! | `drain` | closes the client connections of a stopping member gradually |
+//! | [`dispose`] | frees large data structures on another thread |
+//! | [`queue`] | the queue between threads |
 //! | [`throttle`] | the request throttle |
-//! | `log_activity`, `append_timing`, `batch_timing` | what log and core do, as metrics and log lines |
+//! | `log_activity`, `append_timing`, `batch_timing` | metrics and log lines about the disk thread and the core loop |
 //!
 //! # Invariants
 //!
-//! * Append, sync, acknowledge: what depends on the disk is told after its proof has come back.
-//! * One thread at a time runs the core loop.
+//! * A write is acknowledged only after it has been appended and synced, and the disk's `Durable` result has
+//!   reached the state machine.
+//! * Only one thread at a time runs the core loop.
 
 mod append_timing;
 pub mod backlog;

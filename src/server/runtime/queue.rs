@@ -1,11 +1,12 @@
-//! The queue between threads: many put in, one takes everything out at once.
+//! An unbounded multi-producer, single-consumer queue whose consumer takes all items at once.
+//!
+//! The consumer is signalled only if it is asleep, so there is one wake-up per batch instead of one per item.
 //!
 //! # Invariants
 //!
-//! * Items leave in the order in which they came; those put in together stay together.
-//! * The taker is woken only when it sleeps: one wake-up a batch, not one an item.
-//! * Who puts something in quietly sees to it that it is taken.
-//! * After [`Queue::close`] nothing is taken in any more; what was in is still handed out.
+//! * Items are delivered in arrival order, and items that were pushed together are taken together.
+//! * A caller of [`Queue::push_silent`] must either take the item itself or make sure that the consumer will.
+//! * After [`Queue::close`], new items are dropped. Items that are already queued are still delivered.
 
 use std::time::{Duration, Instant};
 
@@ -13,13 +14,15 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 struct State<T> {
     items: Vec<T>,
+    /// Whether the consumer is waiting on the condition variable. The thread that wakes it clears this flag.
     asleep: bool,
-    /// The next wait ends at once.
+    /// Makes the next wait return immediately, so that a notification is not lost while the consumer is
+    /// awake.
     notified: bool,
     closed: bool,
 }
 
-/// A queue with one taker.
+/// A queue with any number of producers and one consumer.
 pub struct Queue<T> {
     state: Mutex<State<T>>,
     filled: Condvar,
@@ -32,19 +35,19 @@ impl<T> Default for Queue<T> {
     }
 }
 
-/// What waiting brought.
+/// The result of [`Queue::take`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Taken {
-    /// Items.
+    /// At least one item was taken.
     Some,
-    /// Nothing within the time.
+    /// The wait ended and the queue is still empty.
     Nothing,
-    /// Nothing, and nothing will come.
+    /// The queue is empty and closed.
     Closed,
 }
 
 impl<T> Queue<T> {
-    /// Puts one in. False when the queue is closed.
+    /// Appends an item and wakes the consumer. Returns `false` if the queue is closed.
     pub fn push(&self, item: T) -> bool {
         let mut state = self.state.lock();
         if state.closed {
@@ -55,7 +58,8 @@ impl<T> Queue<T> {
         true
     }
 
-    /// Puts one in and wakes nobody. How many wait now; none when the queue is closed.
+    /// Appends an item without waking the consumer, and returns the length of the queue. If the queue is
+    /// closed, the item is dropped.
     pub fn push_silent(&self, item: T) -> usize {
         let mut state = self.state.lock();
         if !state.closed {
@@ -64,14 +68,14 @@ impl<T> Queue<T> {
         state.items.len()
     }
 
-    /// Whoever waits goes on, or does not wait the next time.
+    /// Wakes the consumer or, if it is not waiting, makes its next wait return immediately.
     pub fn notify(&self) {
         let mut state = self.state.lock();
         state.notified = true;
         self.wake(state);
     }
 
-    /// Puts all of them in; `items` is empty afterwards. False when the queue is closed.
+    /// Appends all of `items`, leaving the vector empty. Returns `false` if the queue is closed.
     pub fn push_all(&self, items: &mut Vec<T>) -> bool {
         if items.is_empty() {
             return true;
@@ -82,6 +86,7 @@ impl<T> Queue<T> {
             return false;
         }
         if state.items.is_empty() && state.items.capacity() < items.len() {
+            // Taking over the caller's buffer avoids an allocation and a copy.
             std::mem::swap(&mut state.items, items);
         } else {
             state.items.append(items);
@@ -90,7 +95,10 @@ impl<T> Queue<T> {
         true
     }
 
-    /// Lets go of the lock first: the taker may run at once in place of a nicer thread, and would wait for it.
+    /// Wakes the consumer if it is asleep.
+    ///
+    /// The lock is released first. The consumer may immediately preempt a lower-priority producer, and would
+    /// then block on the lock that the producer still holds.
     fn wake(&self, mut state: MutexGuard<'_, State<T>>) {
         let asleep = std::mem::take(&mut state.asleep);
         drop(state);
@@ -99,8 +107,8 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Takes everything out into `into`, which must be empty. Waits for `patience` at
-    /// most if there is nothing; `None` waits as long as it takes.
+    /// Moves all items to `into`, which must be empty. If there are none, waits for up to `patience`, or
+    /// indefinitely if it is `None`.
     pub fn take(&self, into: &mut Vec<T>, patience: Option<Duration>) -> Taken {
         let mut state = self.state.lock();
         self.sleep(&mut state, patience);
@@ -112,7 +120,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Waits as [`Queue::take`] does and takes nothing. True if `patience` was not over.
+    /// Waits like [`Queue::take`], but leaves the items in the queue. Returns `false` if the wait timed out.
     pub fn wait(&self, patience: Duration) -> bool {
         self.sleep(&mut self.state.lock(), Some(patience))
     }
@@ -138,10 +146,11 @@ impl<T> Queue<T> {
             }
         }
         state.notified = false;
+        // If the flag is still set, no thread woke the consumer and the wait timed out.
         !std::mem::take(&mut state.asleep)
     }
 
-    /// Takes nothing in any more.
+    /// Closes the queue to new items and wakes the consumer.
     pub fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
@@ -149,12 +158,12 @@ impl<T> Queue<T> {
         self.filled.notify_all();
     }
 
-    /// Items that wait.
+    /// Returns the number of queued items.
     pub fn len(&self) -> usize {
         self.state.lock().items.len()
     }
 
-    /// Does nothing wait?
+    /// Returns whether the queue is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -1,15 +1,20 @@
-//! Snapshots on demand: taken by the snapshot thread and handed out, or taken in and put in place of everything.
+//! Implements the admin server's `snapshot` and `restore` commands.
 //!
-//! A restore replaces tree and sessions of a standalone server. In an ensemble the members would no longer
-//! hold the same: it is refused there, and `oxkeeper restore` on stopped servers is the way.
+//! An on-demand snapshot is written by the snapshot thread. A restore replaces the tree and the sessions of a
+//! standalone server with those in an uploaded snapshot. The calling thread does the slow part while the
+//! server keeps serving: it saves the upload, verifies it and writes it out as a new snapshot. The core loop
+//! then installs that snapshot once no request is in flight.
+//!
+//! A member of an ensemble refuses a restore, because its data would then differ from that of the other
+//! members. An ensemble is restored by stopping all servers and running `oxkeeper restore` on each.
 //!
 //! # Invariants
 //!
-//! * What is taken in is verified to its last byte, checksum and digest, before anything is touched.
-//! * The restored state is on the disk, in place of snapshots and logs, before anybody is served it: a crash
-//!   leaves the one or the other, whole.
-//! * Transaction numbers never go back: a state that is older than the present one gets a number beyond it.
-//! * Every connection ends with the state that it saw.
+//! * The whole upload is verified, including its checksum and digest, before any existing data is changed.
+//! * The restored state replaces the snapshots and logs on disk before it is served. A crash leaves either
+//!   the old state or the new one, complete.
+//! * The zxid never decreases. If the snapshot is older than the current state, it is given a higher zxid.
+//! * All client connections are closed before the state is replaced, so no connection sees both states.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
@@ -35,35 +40,36 @@ use crate::txn::DIGEST_VERSION;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
 
-/// The snapshot thread of a running server, for those who ask.
+/// The [`SnapshotService`] of a running server.
 pub struct SnapshotRequests {
     /// The snapshot thread's inbox.
     pub snapshots: Arc<Queue<()>>,
-    /// Who waits for it.
+    /// Callers that are waiting for the next snapshot.
     pub waiting: Arc<Waiting>,
-    /// What restores; a member of an ensemble has none.
+    /// `None` on a member of an ensemble.
     pub restorer: Option<Restorer>,
 }
 
 impl SnapshotService for SnapshotRequests {
     fn take(&self) -> Result<Written, String> {
         let (told, written) = channel();
+        // Register first, so that the snapshot thread finds this caller when it picks up the request.
         self.waiting.push(told);
         self.snapshots.push(());
-        written.recv().unwrap_or_else(|_| Err("the server ends".to_owned()))
+        written.recv().unwrap_or_else(|_| Err("the server is shutting down".to_owned()))
     }
 
     fn restore(&self, body: &mut dyn Read) -> Result<Zxid, String> {
         self.restores()?;
-        self.restorer.as_ref().map_or_else(|| Err("not here".to_owned()), |restorer| restorer.restore(body))
+        self.restorer.as_ref().map_or_else(|| Err("this server does not support restores".to_owned()), |restorer| restorer.restore(body))
     }
 
     fn restores(&self) -> Result<(), &'static str> {
         match self.restorer {
             Some(_) => Ok(()),
             None => Err(
-                "refused: the members of an ensemble hold the same data, and a restore of one would break that: \
-                 stop all servers and restore each by `oxkeeper restore`",
+                "refused: restoring a single member would make its data differ from the rest of the \
+                 ensemble: stop all servers and run `oxkeeper restore` on each",
             ),
         }
     }
@@ -71,20 +77,21 @@ impl SnapshotService for SnapshotRequests {
 
 /// Restores a standalone server.
 pub struct Restorer {
-    /// The state.
+    /// The state that is currently being served.
     pub shared: Arc<Shared>,
-    /// The disk, whose storage is replaced.
+    /// The storage whose contents are replaced.
     pub disk: Arc<DiskService<RealDisk>>,
-    /// The way to the core.
+    /// The core loop's inbox.
     pub core: Arc<Queue<CoreMessage>>,
-    /// Where snapshots and logs are.
+    /// The data directories.
     pub dirs: Dirs,
-    /// How they are written.
+    /// Settings for writing the snapshot file.
     pub rules: Rules,
-    /// Which history the files belong to.
+    /// Tracks whether the tree in memory matches the files on disk.
     pub branch: Branch,
 }
 
+/// Rebuilds a database from the records of a snapshot.
 struct Rebuilding(Rebuild);
 
 impl SnapshotVisitor for Rebuilding {
@@ -98,12 +105,12 @@ impl SnapshotVisitor for Rebuilding {
     }
 }
 
-/// Removes a file when it goes.
+/// A temporary file that is removed on drop.
 struct Spool(PathBuf);
 
 impl Drop for Spool {
     fn drop(&mut self) {
-        // A start removes what is left over.
+        // If this fails, the next startup removes the file.
         let _ = std::fs::remove_file(&self.0);
     }
 }
@@ -116,6 +123,8 @@ impl Restorer {
         let mut recovered = self.rebuild(&spool.0)?;
         drop(spool);
         let before = self.shared.store().tree.last_zxid();
+        // Clients refuse a server whose zxid is lower than one they have seen. The margin covers the
+        // transactions that are still accepted while the new snapshot is being written.
         if recovered.tree.last_zxid() <= before {
             recovered.tree.set_last_zxid(Zxid(before.0 + RESTORE_ZXIDS));
         }
@@ -126,30 +135,31 @@ impl Restorer {
         let (done, outcome) = channel();
         let restoring = Restoring { zxid, install, branch: self.branch.clone(), since: clock::mono(), done };
         self.core.push(CoreMessage::Restore(Box::new(restoring)));
-        outcome.recv().unwrap_or_else(|_| Err("the server ends".to_owned()))
+        outcome.recv().unwrap_or_else(|_| Err("the server is shutting down".to_owned()))
     }
 
-    /// The state in a snapshot file, verified.
+    /// Reads and verifies the snapshot at `path`, and returns the database that it contains.
     fn rebuild(&self, path: &Path) -> Result<Recovered, String> {
         let mut rebuilding = Rebuilding(Rebuild::new(self.shared.config().tree));
         rebuilding.0.begin_snapshot();
         let file = SnapshotFile { path: path.to_owned(), zxid: Zxid::ZERO, compression: Compression::None };
-        let refuse = |what: &str| format!("client: what was sent is no whole snapshot: {what}");
+        let refuse = |what: &str| format!("client: the upload is not a complete, valid snapshot: {what}");
         let info = read_snapshot(&RealDisk::new(), &file, &mut rebuilding).map_err(|e| refuse(&e.what))?;
         let zxid = info.last_zxid.ok_or_else(|| {
             refuse(
-                "it does not say its last transaction; take it with serializeLastProcessedZxid.enabled=true",
+                "it does not record its last zxid; take the snapshot with \
+                 serializeLastProcessedZxid.enabled=true",
             )
         })?;
         let digest = info.digest.map(|d| (d.zxid, d.version, d.digest));
         rebuilding.0.end_snapshot(zxid, digest).map_err(|e| refuse(&e))?;
         if !rebuilding.0.differences().is_empty() {
-            return Err(refuse("its digest is not that of its znodes"));
+            return Err(refuse("its digest does not match its znodes"));
         }
         Ok(rebuilding.0.finish())
     }
 
-    /// Writes the state beside what there is.
+    /// Writes `recovered` to a temporary snapshot file, without touching the existing files.
     fn stage(&self, recovered: &mut Recovered) -> Result<(SnapshotWriter<RealDisk>, Tail), String> {
         let text = |e: crate::storage::StorageError| e.to_string();
         let zxid = recovered.tree.last_zxid();
@@ -168,7 +178,7 @@ impl Restorer {
     }
 }
 
-/// Writes what comes into a file of ours.
+/// Copies `body` to a file that only the server's account can read.
 fn receive(body: &mut dyn Read, path: &Path) -> io::Result<u64> {
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true).mode(0o600);
@@ -176,7 +186,7 @@ fn receive(body: &mut dyn Read, path: &Path) -> io::Result<u64> {
     io::copy(body, &mut file)
 }
 
-/// Hands the encoded tree to `chunk`, piece by piece.
+/// Encodes the sessions and the tree as a snapshot, and passes it to `chunk` piece by piece.
 fn write(
     tree: &mut Tree,
     sessions: &[(i64, i32)],

@@ -1,5 +1,5 @@
-//! What can be asked of snapshots while a server runs, and a restored state on its way to the core. Who does it is
-//! [`super::restore`].
+//! The interface for taking and restoring snapshots on a running server, and the restore request that is sent
+//! to the core loop. The implementation is in [`super::restore`].
 
 use std::io::Read;
 use std::path::PathBuf;
@@ -15,66 +15,69 @@ use crate::os::clock;
 use crate::replica::{Node, Recovered};
 use crate::types::{Instant, Now, Zxid};
 
-/// A snapshot that was written.
+/// A snapshot that has been written to disk.
 #[derive(Debug, Clone)]
 pub struct Written {
-    /// Its file.
+    /// The path of the snapshot file.
     pub path: PathBuf,
-    /// Its last transaction.
+    /// The zxid of the last transaction that it contains.
     pub zxid: Zxid,
 }
 
-/// Who waits for the next snapshot.
+/// Callers that are waiting for the next snapshot.
 #[derive(Debug, Default)]
 pub struct Waiting(Mutex<Vec<Sender<Result<Written, String>>>>);
 
 impl Waiting {
-    /// Somebody waits.
+    /// Registers a channel that receives the result of the next snapshot.
     pub fn push(&self, told: Sender<Result<Written, String>>) {
         self.0.lock().push(told);
     }
 
-    /// Those who asked before a snapshot began.
+    /// Removes and returns all waiters. The snapshot thread calls this before it begins a snapshot, so no
+    /// caller gets a snapshot that is older than its request.
     pub fn take(&self) -> Vec<Sender<Result<Written, String>>> {
         std::mem::take(&mut *self.0.lock())
     }
 }
 
-/// Where snapshots are asked for, and taken in.
+/// Takes and restores snapshots on demand.
 pub trait SnapshotService: Send + Sync {
-    /// Takes one now. Waits for it.
+    /// Takes a snapshot, and blocks until it has been written.
     ///
     /// # Errors
     ///
-    /// Why there is none.
+    /// Fails if the snapshot cannot be written or the server is shutting down.
     fn take(&self) -> Result<Written, String>;
 
-    /// Puts the snapshot that `body` brings in place of everything; the last transaction number from now on. Waits.
+    /// Replaces the database with the snapshot read from `body`, and returns the server's new last zxid.
+    /// Blocks until the restore is complete.
     ///
     /// # Errors
     ///
-    /// Why nothing was changed; or, if the disk failed, why the server ends.
+    /// Returns the reason for the failure. If the disk failed while the snapshot was being installed, the
+    /// server shuts down. In all other cases nothing was changed.
     fn restore(&self, body: &mut dyn Read) -> Result<Zxid, String>;
 
-    /// Can a restore be had at all; if not, why not?
+    /// Checks whether this server supports restores.
     ///
     /// # Errors
     ///
-    /// The reason.
+    /// Returns a message that explains why it does not.
     fn restores(&self) -> Result<(), &'static str>;
 }
 
-/// A restored state on its way to the core.
+/// A verified and staged snapshot that is waiting for the core loop to install it.
 pub struct Restoring {
-    /// Its last transaction.
+    /// The last zxid of the restored state.
     pub(super) zxid: Zxid,
-    /// Puts its snapshot in place of everything, and hands the state out.
+    /// Replaces the files on disk with the snapshot, and returns the restored database.
     pub(super) install: Box<dyn FnOnce() -> Result<Box<Recovered>, String> + Send>,
-    /// The files belong to the state that is served.
+    /// Notified once the node serves the restored state.
     pub(super) branch: Branch,
-    /// When it was asked for.
+    /// When the request was sent to the core loop.
     pub(super) since: Instant,
-    /// Who asked is told.
+    /// Receives the result.
     pub(super) done: Sender<Result<Zxid, String>>,
 }
 
@@ -84,35 +87,36 @@ impl std::fmt::Debug for Restoring {
     }
 }
 
-/// What came of it.
+/// The outcome of a restore.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Restored {
-    /// The state is replaced.
+    /// The database was replaced.
     Yes,
-    /// Nothing was changed.
+    /// The restore was refused, and nothing was changed.
     No,
-    /// The disk failed, and why.
+    /// The disk failed for the given reason.
     Failed(String),
 }
 
 impl Restoring {
-    /// Has it waited too long for what is under way?
+    /// Returns whether the restore has waited too long for the requests in flight.
     pub fn is_late(&self) -> bool {
         clock::mono().since(self.since) > Duration::from_millis(RESTORE_QUIET_MS)
     }
 
-    /// Nothing was changed.
+    /// Refuses the restore and sends `why` to the caller.
     pub fn refuse(self, why: &str) -> Restored {
-        // Who asked may have gone.
+        // The caller may have stopped waiting.
         let _ = self.done.send(Err(why.to_owned()));
         Restored::No
     }
 
-    /// Replaces the state of `node`, which has nothing under way.
+    /// Installs the snapshot and replaces the state of `node`, which must have no request in flight.
     pub fn carry_out(self, node: &mut Node, now: Now) -> Restored {
         let zxid = self.zxid;
+        // The zxid was chosen while the server was still accepting writes, which may have overtaken it since.
         if zxid <= node.last_proposed() {
-            return self.refuse("too many transactions came meanwhile: ask again");
+            return self.refuse("too many transactions were committed while the restore was being prepared: try again");
         }
         let recovered = match (self.install)() {
             Ok(recovered) => *recovered,

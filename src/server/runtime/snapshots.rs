@@ -1,11 +1,10 @@
-//! The snapshot thread: writes snapshots beside traffic, and says when to purge.
+//! The snapshot thread, which writes snapshots while the server keeps serving, and schedules purges.
 //!
-//! # Invariants
+//! Requests take priority. Before each chunk, the thread waits briefly if the log is being written or the
+//! core loop has a backlog. It also writes no faster than [`SNAPSHOT_BYTES_PER_SECOND`].
 //!
-//! * A chunk is written only while the log is not at its sync and the core is not behind (or after a short wait
-//!   for that), and no faster than [`SNAPSHOT_BYTES_PER_SECOND`].
-//! * A snapshot that fails costs a log line: the log is what promises rest on, and the next
-//!   snapshot is tried when it is due.
+//! A failed snapshot is logged but is not fatal, because durability depends on the transaction log. The next
+//! attempt is made when the next snapshot is due.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,46 +24,44 @@ use crate::replica::Shared;
 use crate::storage::{Dirs, Result, Rules};
 use crate::types::Instant;
 
-/// What the snapshot thread and the end of the server need of the log.
+/// The operations on the transaction log that the snapshot thread and the shutdown code need.
 pub trait LogService: Send + Sync {
-    /// Is an append under way? Others keep off the disk meanwhile.
+    /// Returns whether the log is being written. Other disk I/O should wait meanwhile.
     fn is_busy(&self) -> bool;
-    /// Asks its thread to remove old snapshots and logs.
+    /// Asks the disk thread to remove old snapshots and logs.
     fn purge(&self);
-    /// Asks its thread to settle and end.
+    /// Asks the disk thread to bring the durable marks up to date and exit.
     fn finish(&self);
 }
 
-/// What the snapshot thread owns.
+/// The state of the snapshot thread.
 pub struct SnapshotThread<D: Disk> {
-    /// The state.
+    /// The tree and the sessions to write.
     pub shared: Arc<Shared>,
-    /// The medium.
     pub disk: D,
-    /// Where on it.
+    /// The data directories.
     pub dirs: Dirs,
-    /// Which history the tree shows.
+    /// Detects that the history was replaced, in which case a snapshot of the old tree must not be completed.
     pub branch: Branch,
-    /// How files are written.
+    /// Settings for writing snapshot files.
     pub rules: Rules,
-    /// A snapshot is due; several at once are one.
+    /// Each item requests a snapshot. One snapshot satisfies all requests that are queued when it begins.
     pub inbox: Arc<Queue<()>>,
-    /// Who waits for the next one.
+    /// Callers that are waiting for the next snapshot.
     pub waiting: Arc<Waiting>,
-    /// The log: it purges, and has the disk first.
+    /// The transaction log, which has priority on the disk. Its thread also performs the purges.
     pub log: Arc<dyn LogService>,
-    /// The core has work left, for which it needs the tree and a processor.
+    /// Set while the core loop has leftover work, for which it needs the tree's lock and CPU time.
     pub core_behind: Arc<AtomicBool>,
-    /// The server ends: a snapshot under way is given up.
+    /// Set at shutdown. A snapshot that is in progress is then abandoned.
     pub ending: Arc<AtomicBool>,
-    /// Counters.
     pub metrics: Arc<Metrics>,
     /// `autopurge.purgeInterval`.
     pub purge_every: Option<Duration>,
 }
 
 impl<D: Disk> SnapshotThread<D> {
-    /// Works until its inbox is closed. The first purge is at the start, as in ZooKeeper.
+    /// Runs until the inbox is closed. As in ZooKeeper, the first purge happens at startup.
     pub fn run(self) {
         let mut due = Vec::new();
         let mut next_purge = self.purge_every.map(|_| clock::mono());
@@ -91,16 +88,17 @@ impl<D: Disk> SnapshotThread<D> {
                     self.metrics.snapshottime.record(i64::try_from(millis).unwrap_or(i64::MAX));
                     info!(%zxid, bytes, took_ms = millis as u64, "snapshot written");
                 }
-                Ok(None) => debug!("the snapshot under way was given up: the server ends"),
+                Ok(None) => debug!("abandoned the snapshot in progress because the server is shutting down"),
                 Err(why) => {
                     self.metrics.snapshot_error_count.inc();
-                    error!("{why}; the snapshot is left out, the transaction log goes on");
+                    error!("{why}; this snapshot was skipped, but transactions are still being logged");
                 }
             }
         }
     }
 
-    /// Writes one snapshot; its name and size, or nothing if the server ends meanwhile.
+    /// Writes one snapshot and returns it with its size in bytes. Returns `None` if the server began to shut
+    /// down in the meantime.
     fn snapshot(&self, begun: Instant) -> Result<Option<(Written, u64)>> {
         let Some(mut job) = self.begin()? else { return Ok(None) };
         loop {
@@ -119,7 +117,8 @@ impl<D: Disk> SnapshotThread<D> {
         Ok(Some((Written { path, zxid }, bytes)))
     }
 
-    /// Waits until the tree is between two transactions; nothing if the server ends meanwhile.
+    /// Begins a snapshot, waiting if the tree is in the middle of a transaction. Returns `None` if the server
+    /// begins to shut down in the meantime.
     fn begin(&self) -> Result<Option<SnapshotJob<D>>> {
         let dir = self.dirs.snap();
         loop {
@@ -131,6 +130,8 @@ impl<D: Disk> SnapshotThread<D> {
         }
     }
 
+    /// Waits while the log or the core loop is busy. The wait is limited, so that constant writes cannot
+    /// starve the snapshot.
     fn yield_to_writes(&self) {
         for _ in 0..SNAPSHOT_YIELD_MS {
             if !self.log.is_busy() && !self.core_behind.load(Ordering::Relaxed) {
@@ -141,7 +142,7 @@ impl<D: Disk> SnapshotThread<D> {
     }
 }
 
-/// Those who waited learn what came of it; they may have gone.
+/// Sends the result of a snapshot to the callers that are still waiting for it.
 fn tell(
     waiting: Vec<Sender<std::result::Result<Written, String>>>,
     outcome: &Result<Option<(Written, u64)>>,
@@ -149,13 +150,13 @@ fn tell(
     for told in waiting {
         let _ = told.send(match outcome {
             Ok(Some((written, _))) => Ok(written.clone()),
-            Ok(None) => Err("the server ends".to_owned()),
+            Ok(None) => Err("the server is shutting down".to_owned()),
             Err(e) => Err(e.to_string()),
         });
     }
 }
 
-/// Sleeps until so many bytes may have been written.
+/// Sleeps as long as necessary to keep the average rate since `begun` within the limit.
 fn pace(begun: Instant, written: u64) {
     let allowed_after = Duration::from_millis(written.saturating_mul(1000) / SNAPSHOT_BYTES_PER_SECOND);
     let ahead = (begun + allowed_after).since(clock::mono());

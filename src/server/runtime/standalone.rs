@@ -1,11 +1,12 @@
-//! A standalone server as the core loop sees it: a node that commits what its own disk holds.
+//! Adapts a standalone server to the core loop. A transaction is committed as soon as it is durable on the
+//! local disk.
 //!
 //! # Invariants
 //!
-//! * A transaction is committed by the proof of its sync, and by nothing else.
-//! * While nothing is served for want of the audit log, sessions stand still; the tracker then gives
-//!   back the time.
-//! * Once the storage has failed nothing is due any more.
+//! * Only the `Durable` result of a sync commits a transaction.
+//! * Sessions do not expire while service is suspended because the audit log cannot be written. Afterwards
+//!   the session tracker does not count that time against them.
+//! * After a storage failure, no timeout is ever due.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::server::clients::front::Front;
 use crate::types::{Instant, Now};
 use crate::zab::Proposal;
 
-/// A node alone.
+/// The state machine of a standalone server.
 pub struct Standalone {
     node: Node,
     front: Arc<Front>,
@@ -25,7 +26,7 @@ pub struct Standalone {
 }
 
 impl Standalone {
-    /// A server that goes on with this node.
+    /// Wraps a node that holds the recovered database.
     pub fn new(node: Node, front: Arc<Front>) -> Standalone {
         Standalone { node, front, appends: Vec::new(), failed: false }
     }
@@ -37,12 +38,12 @@ impl Standalone {
 }
 
 impl StateMachine for Standalone {
-    /// Every request that is not answered by the thread of its connection needs the disk.
+    /// Every request that reaches the core loop depends on the disk anyway, so blocking on it delays nothing.
     const APPENDS_INLINE: bool = true;
 
     const RESTORES: bool = true;
 
-    const ON_FAILURE: &'static str = "serving stops";
+    const ON_FAILURE: &'static str = "the server has stopped serving";
 
     #[inline]
     fn handle_client(&mut self, input: Input, now: Now) {
@@ -58,12 +59,13 @@ impl StateMachine for Standalone {
                 self.storage_is(state);
             }
             DiskDone::Failed(_) => self.storage_is(StorageState::Failed),
-            other => unreachable!("a standalone server asks the disk for appends alone: {other:?}"),
+            other => unreachable!("a standalone server only issues appends, but got {other:?}"),
         }
     }
 
     fn handle_timeout(&mut self, now: Now) {
         if self.front.is_suspended() {
+            // Clients cannot keep their sessions alive now, so complete pending work without expiring any.
             self.node.drain_requests(now);
         } else {
             self.node.handle_timeout(now);
@@ -72,7 +74,8 @@ impl StateMachine for Standalone {
 
     fn poll_timeout(&self) -> Instant {
         match self.failed || self.front.is_suspended() {
-            // What is under way ends also while nobody is served: a restore waits for it.
+            // Work in progress must complete even while service is suspended, because a restore may be
+            // waiting for it.
             true if (self.node.is_behind() || self.node.is_admitting()) && !self.failed => Instant::default(),
             true => Instant(u64::MAX),
             false => self.node.poll_timeout(),

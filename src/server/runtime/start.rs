@@ -1,8 +1,16 @@
-//! From settings to a serving server.
+//! Starts a server.
 //!
-//! # Invariants
+//! Startup has four steps, which `server::run` performs in this order:
 //!
-//! * The order: refuse, bind, answer words (not serving), recover, start threads, serve.
+//! 1. [`validate`] rejects settings with which the server cannot run.
+//! 2. [`Starting::listen`] loads the keys, opens the audit log, and binds the client, admin and metrics
+//!    ports. A port conflict is therefore found before the slow recovery. From here on, four-letter words are
+//!    answered and report that the server is not serving.
+//! 3. [`Starting::recover`] loads the snapshot and replays the transaction log.
+//! 4. [`Starting::serve`] creates the state machine and spawns the core, disk and snapshot threads. A member
+//!    also binds its election and quorum ports in this step.
+//!
+//! A standalone server then serves immediately. A member serves once it has a role.
 
 use std::future::Future;
 use std::io;
@@ -55,7 +63,7 @@ use crate::server::telemetry::status::Facts;
 use crate::storage::{Dirs, LogReader, Rules, StorageError, set_aside};
 use crate::types::decision::{Operation, Outcome};
 
-/// What this server cannot do yet is said at once, not half done.
+/// Rejects settings with which the server cannot run, before anything is started.
 pub fn refuse(settings: &Settings) -> Result<(), Failure> {
     let refusal = |text: String| Err(Failure::new(ExitCode::Invocation, text));
     if settings.quorum.is_distributed() {
@@ -63,19 +71,19 @@ pub fn refuse(settings: &Settings) -> Result<(), Failure> {
     }
     if settings.client.client_port.is_none() && settings.client.secure_client_port.is_none() {
         let text =
-            "config: there is neither clientPort nor secureClientPort; set one, such as clientPort=2181";
+            "config: neither clientPort nor secureClientPort is set; set one, such as clientPort=2181";
         return refusal(text.to_owned());
     }
     Ok(())
 }
 
-/// The runtime of connections.
+/// Builds the tokio runtime on which all connections run.
 pub fn runtime() -> io::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.thread_name("net").max_blocking_threads(BLOCKING_THREADS).enable_all().build()
 }
 
-/// A server that listens and is not serving yet.
+/// A server that is listening on its ports but not serving yet.
 pub struct Starting {
     pub(in crate::server) settings: Settings,
     pub(in crate::server) front: Arc<Front>,
@@ -86,19 +94,20 @@ pub struct Starting {
     pub(in crate::server) audit: Option<Audit>,
 }
 
-/// What was recovered.
+/// The data that was recovered from disk.
 pub enum Found {
     /// The database of a standalone server.
     Alone(Box<Start<RealDisk>>),
-    /// Database and promises of a member of an ensemble.
+    /// The database and the epochs of an ensemble member.
     Member(Box<MemberFiles<RealDisk>>),
 }
 
-/// What recovery brought.
+/// The result of recovery.
 pub type Recovery = Result<Found, Failure>;
 
 impl Starting {
-    /// The start ends here: the audit log says so (`addServerStartFailureAuditLog`).
+    /// Returns a closure that records a failed startup in the audit log (ZooKeeper's
+    /// `addServerStartFailureAuditLog`). The closure remains usable after `serve` has consumed `self`.
     pub fn failed(&self) -> impl FnOnce() + use<> {
         let trail = self.audit.as_ref().map(|audit| Arc::clone(audit.trail()));
         move || {
@@ -109,7 +118,11 @@ impl Starting {
         }
     }
 
-    /// Reads keys and trust, binds the client ports and answers what can be answered without serving.
+    /// Loads the key and trust stores, binds the client, admin and metrics ports, and starts answering the
+    /// requests that need no database.
+    ///
+    /// `open_files` is the process's limit on open files. A fatal error that occurs later, while the server
+    /// runs, is sent to `failed`.
     pub fn listen(
         settings: Settings,
         open_files: Option<u64>,
@@ -156,7 +169,8 @@ impl Starting {
         Ok(Starting { settings, front, tasks, failed, replica, dirs, audit })
     }
 
-    /// Recovers on a thread that may block.
+    /// Starts recovering the database on a blocking thread, so that ports and signals are still handled
+    /// meanwhile.
     pub fn recovery(&mut self) -> impl Future<Output = Result<Recovery, JoinError>> + use<> {
         let (dirs, mut rules, tree) =
             (self.dirs.clone(), Rules::of(&self.settings.storage), self.replica.tree);
@@ -205,7 +219,8 @@ impl Starting {
         })
     }
 
-    /// Starts the threads; from here on requests are served, by a member as soon as it has a role.
+    /// Creates the state machine and starts the server's threads. A standalone server serves from here on,
+    /// and a member as soon as it has a role.
     pub fn serve(self, found: Found) -> Result<Running, Failure> {
         match found {
             Found::Alone(start) => self.standalone(*start),
@@ -229,7 +244,8 @@ impl Starting {
             branch: handles.branch.clone(),
         };
         let machine = Standalone::new(node, Arc::clone(&self.front));
-        // A thread of a connection does not wait for the disk, and the core would.
+        // Connections do not run the core loop themselves here. They must not block on the disk, whereas the
+        // core thread can write the log inline.
         let running = self.run(machine, handles, Some(restorer), None, None)?;
         info!("serving");
         Ok(running)
@@ -250,11 +266,14 @@ impl Starting {
         let auth = Arc::clone(&machine.io.auth);
         let short = Arc::clone(&handles.executor) as Arc<dyn Submit>;
         let running = self.run(machine, handles, None, Some(short), Some(status))?;
-        info!(server = me.0, members, "taking part in the ensemble");
+        info!(server = me.0, members, "joining the ensemble");
         Ok(Running { auth: Some(auth), ..running })
     }
 
-    /// Starts the threads of either.
+    /// Starts the core, disk and snapshot threads for either kind of server.
+    ///
+    /// If `short` is given, a connection with a single request submits it there and may run the core loop
+    /// itself.
     fn run<M: StateMachine + 'static>(
         self,
         machine: M,
@@ -299,6 +318,7 @@ impl Starting {
             on_failure: Box::new(move |why| drop(failed.send(Failure::new(ExitCode::Unexpected, why)))),
         };
         let requests = SnapshotRequests { snapshots: Arc::clone(&snapshots), waiting, restorer };
+        // Requests that arrive before the core thread has started simply wait in its inbox.
         front.serve(Serving {
             shared,
             core: Arc::clone(&inbox),
@@ -328,7 +348,7 @@ impl Starting {
         })
     }
 
-    /// What the node tells, as metrics, audit and log.
+    /// Creates the observer that turns the node's events into metrics, audit records and log lines.
     pub(in crate::server) fn observer(&self) -> Arc<Observer> {
         let ended_sessions = Arc::clone(&self.front.ended_sessions);
         Arc::new(Observer::new(
@@ -340,14 +360,15 @@ impl Starting {
     }
 }
 
-/// What the threads of a server have in common before there is a state machine.
+/// The handles that the server's threads share. They are created first, because building the state machine
+/// needs them.
 pub struct Handles<M> {
     /// Runs the core loop.
     pub executor: Arc<CallerRunsExecutor<CoreLoop<M, RealDisk>>>,
     pub disk: Arc<DiskService<RealDisk>>,
-    /// Which history the files belong to.
+    /// Tracks whether the tree in memory matches the files on disk.
     pub branch: Branch,
-    /// Reads the log beside the disk's thread.
+    /// Reads the transaction log independently of the disk thread.
     pub log: LogReader<RealDisk>,
 }
 
@@ -374,7 +395,7 @@ fn no_thread(e: io::Error) -> Failure {
     Failure::new(ExitCode::Unexpected, format!("cannot start a thread: {e}"))
 }
 
-/// The start is audited, and the rescue socket opened where there is one.
+/// Records the startup in the audit log, and opens the rescue socket if one is configured.
 fn announce(
     settings: &Settings,
     front: &Arc<Front>,
@@ -394,12 +415,12 @@ fn warn_of_few_files(settings: &Settings, open_files: Option<u64>) {
         warn!(
             limit,
             maxCnxns = max,
-            "fewer files may be open than connections are allowed; raise LimitNOFILE"
+            "the limit on open files is too low for maxCnxns connections; raise LimitNOFILE"
         );
     }
 }
 
-/// How far recovery is, for the log.
+/// Logs the progress of recovery.
 fn log_progress(progress: Progress) {
     match progress {
         Progress::Znodes(znodes) => info!(znodes, "recovering: reading the snapshot"),
@@ -408,20 +429,22 @@ fn log_progress(progress: Progress) {
     }
 }
 
-/// The member starts all the same, and what it waits for, for the log.
+/// Logs that the member's files are damaged, and what it will do about that. The member still starts.
 fn report_damage(damage: &StorageError) {
     error!("{damage}");
     error!(
-        "this member does not vote. If a majority of the voters is intact, it waits for their leader, moves its files to \
-         version-2.damaged-* and synchronizes from scratch. If a majority logs such an error, no leader is elected and \
-         waiting does not help: apply the remedy above. Until then nothing is changed"
+        "this member will not vote. If a majority of the voters is intact, it waits for them to elect a \
+         leader, moves its files to version-2.damaged-* and synchronizes from scratch. If a majority of \
+         the voters logs such an error, no leader can be elected and waiting will not help: apply the \
+         remedy above. No files are changed in the meantime"
     );
 }
 
-/// What recovery found, for the log.
+/// Logs the result of recovery.
 fn report(start: &Start<RealDisk>, millis: i64) {
     for notice in &start.notices {
-        // The end of a doubtful log may have been acknowledged, unlike that of an interrupted write.
+        // If the log is `doubtful`, its lost tail may have been acknowledged. The tail of an interrupted
+        // write never was, so that case needs no warning.
         if start.doubtful {
             warn!("{notice}");
         } else {
@@ -429,7 +452,7 @@ fn report(start: &Start<RealDisk>, millis: i64) {
         }
     }
     for d in &start.differences {
-        warn!(zxid = %d.zxid, recorded = d.recorded, computed = d.computed, "the rebuilt tree's digest differs");
+        warn!(zxid = %d.zxid, recorded = d.recorded, computed = d.computed, "the digest of the recovered tree differs from the recorded digest");
     }
     let snapshot = start.snapshot.as_ref().map(|s| s.zxid.to_string());
     info!(

@@ -1,11 +1,10 @@
-//! What the core loop drives: a standalone server, or a member of an ensemble.
+//! The interface between the core loop and the logic of a standalone server or an ensemble member.
 //!
-//! # Invariants
+//! The loop passes messages in through the `handle_*` methods. After each batch it collects the output: first
+//! the disk operations, in the order in which they were produced, and then the connections that have replies.
 //!
-//! * Messages go in by `handle_*`. After each batch the loop takes what came of them: disk operations
-//!   first, in the order in which they were made, then the connections that have replies.
-//! * A [`StateMachine::poll_timeout`] in the past means unfinished work: the loop takes the messages
-//!   that wait, calls [`StateMachine::handle_timeout`] again, and does not sleep before.
+//! If [`StateMachine::poll_timeout`] returns a time in the past, work is unfinished. The loop then handles
+//! any queued messages and calls [`StateMachine::handle_timeout`] again without sleeping.
 
 use std::sync::Arc;
 use std::vec::IntoIter;
@@ -17,63 +16,67 @@ use crate::replica::member::MemberInput;
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
 use crate::types::{Instant, LinkId, Now};
 
-/// A server without its threads.
+/// The logic of a server, as driven by the core loop.
 pub trait StateMachine: Send {
-    /// May the core thread write the log itself while the disk is at rest? That saves a thread switch
-    /// a write, and is right only where nothing that passes the core can go on without the disk.
+    /// Whether the core thread may write the log itself while the disk is idle. This saves a thread switch
+    /// per write, but is appropriate only if none of the core loop's work can proceed without the disk.
     const APPENDS_INLINE: bool;
 
-    /// Can an administrator replace its state? That of a member is the ensemble's.
+    /// Whether an administrator can replace the database at run time. A member cannot allow that, because its
+    /// data must match the rest of the ensemble.
     const RESTORES: bool;
 
-    /// What a storage that failed means, for the log.
+    /// The consequence of a storage failure, as stated in the log message.
     const ON_FAILURE: &'static str;
 
-    /// Takes an input of a client.
+    /// Handles input from a client.
     fn handle_client(&mut self, input: Input, now: Now);
 
-    /// The disk has answered.
+    /// Handles the result of a disk operation.
     fn handle_disk(&mut self, done: DiskDone, now: Now);
 
-    /// Takes what the connections between members tell. A standalone server has none.
+    /// Handles an event from the election or quorum network. A standalone server gets none.
     fn handle_member(&mut self, _input: MemberInput, _now: Now) {}
 
-    /// Takes packets of another member, until the budget is spent; the others are left.
+    /// Handles packets from another member until the time slice is used up. Unhandled packets stay in the
+    /// iterator.
     fn handle_packets(&mut self, _: LinkId, _packets: &mut IntoIter<Packet>, _: &TimeSlice, _now: Now) {}
 
-    /// Does what is due, in portions: one a call.
+    /// Does one bounded step of the work that is due.
     fn handle_timeout(&mut self, now: Now);
 
-    /// When to call [`StateMachine::handle_timeout`] at the latest.
+    /// Returns the latest time at which [`StateMachine::handle_timeout`] must be called.
     fn poll_timeout(&self) -> Instant;
 
-    /// Moves disk operations behind `into`. Whatever else is wanted is carried out before.
+    /// Appends the pending disk operations to `into`. All other outputs, such as packets, are executed before
+    /// this returns.
     ///
     /// # Errors
     ///
-    /// The server cannot go on: none of the operations may be carried out.
+    /// The server cannot continue, and none of the operations may be executed.
     fn take_disk_ops(&mut self, into: &mut Vec<DiskOp>) -> Result<(), String>;
 
-    /// Everything of the batch is on its way.
+    /// Called after the batch's packets and disk operations have been dispatched.
     fn batch_done(&mut self) {}
 
-    /// Moves the connections with replies behind `into`, each once.
+    /// Appends each connection that has new replies to `into`, once.
     fn take_dirty_conns(&mut self, into: &mut Vec<Arc<Conn>>);
 
-    /// The replicated state.
+    /// Returns the node, which holds the replicated state.
     fn node(&self) -> &Node;
 
-    /// Does this server hand out transaction numbers?
+    /// Returns whether this server assigns zxids, as a leader or a standalone server does.
     fn assigns_zxids(&self) -> bool;
 
-    /// Requests and transactions that are not worked off.
+    /// Returns the number of requests and transactions that are still being processed.
     fn in_process(&self) -> usize;
 
-    /// Forgets a request that will not be answered.
+    /// Discards a request that will not be answered.
     fn abandon(&mut self, request: Request);
 
-    /// Replaces the state, while nothing is under way; called where [`StateMachine::RESTORES`] says so.
+    /// Replaces the database. Called only if [`StateMachine::SUPPORTS_RESTORE`] is set and nothing is in
+    /// flight.
     fn restore(&mut self, restoring: Restoring, _now: Now) -> Restored {
-        restoring.refuse("this is a member of an ensemble")
+        restoring.refuse("a member of an ensemble cannot be restored while it is running")
     }
 }

@@ -1,11 +1,21 @@
-//! From a signal or a failure to the end.
+//! Shuts a server down after a signal or a fatal error.
+//!
+//! The steps run in this order, and every wait has a timeout:
+//!
+//! 1. After a signal, a member with many clients closes their connections gradually (`shutdownDrainMs`).
+//! 2. The tasks that accept connections are aborted.
+//! 3. A member gives up its role. A leader first transfers the leadership.
+//! 4. The server stops taking requests, and the snapshot thread is asked to exit.
+//! 5. The core loop completes the requests in flight, for up to [`FINISH_MS`], and exits. It exits at once if
+//!    the storage has failed or the member no longer has a role.
+//! 6. The connections send their last replies, and the disk thread is asked to exit. The server waits up to
+//!    [`FLUSH_MS`] each for the connections, the disk thread and the snapshot thread.
+//! 7. The stop is recorded in the audit log, which is closed last.
 //!
 //! # Invariants
 //!
-//! * What is under way is finished, logged, applied and answered, as far as the disk and the
-//!   clients let it within [`FINISH_MS`] and [`FLUSH_MS`].
-//! * Whatever hangs, the process ends within [`LAST_RESORT_MS`] and the time allowed for draining, with 0: what was
-//!   promised is on the disk by then, as always.
+//! * Even if a step hangs, the process exits with status 0 after [`LAST_RESORT_MS`] plus the time allowed for
+//!   draining. This is safe because every acknowledged write is already on disk.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,24 +40,24 @@ use crate::server::ensemble::EnsembleStatus;
 use crate::types::ServerRole;
 use crate::types::decision::{Operation, Outcome};
 
-/// A serving server.
+/// A running server, with the handles that are needed to stop it.
 pub struct Running {
-    /// What connections see.
+    /// The service that handles client connections.
     pub front: Arc<Front>,
-    /// Accepting and sweeping.
+    /// Background tasks, such as accept loops and periodic sweeps. They are aborted at shutdown.
     pub tasks: Vec<JoinHandle<()>>,
-    /// The core's inbox.
+    /// The core loop's inbox.
     pub inbox: Arc<Queue<CoreMessage>>,
     pub log: Arc<dyn LogService>,
-    /// The snapshot thread's.
+    /// The snapshot thread's inbox.
     pub snapshots: Arc<Queue<()>>,
-    /// Tells the snapshot thread to give up.
+    /// Makes the snapshot thread abandon a snapshot that is in progress.
     pub ending: Arc<AtomicBool>,
-    /// Core, log, snapshots.
+    /// The core, disk and snapshot threads, in that order.
     pub threads: (VitalThread, VitalThread, VitalThread),
     /// The audit log.
     pub trail: Option<Arc<Trail>>,
-    /// Keys and trust towards other members.
+    /// Authenticates other members. `None` on a standalone server.
     pub auth: Option<Arc<PeerAuth>>,
     /// `shutdownDrainMs`.
     pub drain_limit: Duration,
@@ -58,11 +68,12 @@ pub struct Running {
 pub enum StopCause {
     /// An operator asked for it. The server is healthy and can take its time.
     Signal,
+    /// A fatal error occurred. The server stops without draining.
     Failure,
 }
 
 impl Running {
-    /// Ends it in good order.
+    /// Shuts the server down gracefully, in the order described in the module documentation.
     pub fn stop(self, cause: StopCause) {
         if cause == StopCause::Signal && !self.drain_limit.is_zero() && drain::is_worthwhile(&self.front) {
             last_resort(self.drain_limit);
@@ -74,6 +85,7 @@ impl Running {
         self.tasks.iter().for_each(JoinHandle::abort);
         self.hand_over();
         self.front.stop();
+        // Writes that are waiting for their audit records must reach the core loop before `Finish` does.
         if let Some(audit) = self.front.audit() {
             audit.flush_writes();
         }
@@ -83,6 +95,7 @@ impl Running {
         core.wait(Duration::from_millis(FINISH_MS));
         self.inbox.close();
         self.front.kill_all(Kill::Shutdown);
+        // The disk thread stops only now, because the core loop needed it to complete the last writes.
         self.log.finish();
         self.wait_for_connections();
         log.wait(Duration::from_millis(FLUSH_MS));
@@ -93,8 +106,8 @@ impl Running {
         }
     }
 
-    /// Moves the clients to other members while this one still serves. The ports stay open, so that probes and
-    /// four-letter words are answered meanwhile.
+    /// Moves the clients to other members while this one is still serving. The ports stay open, so that
+    /// health probes and four-letter words are still answered.
     fn drain(&self) {
         let Some(status) = self.front.ensemble_status() else { return };
         let begun = clock::mono();
@@ -102,7 +115,8 @@ impl Running {
         if status.role().role == ServerRole::Leader {
             self.become_follower(status, self.drain_limit.min(Duration::from_millis(HAND_OVER_MS)));
         }
-        // Without a quorum no other member would take the clients.
+        // Check again, because the quorum may have been lost meanwhile. No other member could then take the
+        // clients.
         if drain::is_worthwhile(&self.front) {
             let connections = self.front.connections();
             info!(connections, "closing client connections gradually");
@@ -121,7 +135,7 @@ impl Running {
         let outcome = status.outcome();
         self.inbox.push(CoreMessage::Member(MemberInput::Transfer { to: None }));
         if let Ok(Err(why)) = outcome.recv_timeout(limit) {
-            return warn!("the leadership was not handed over before closing client connections: {why}");
+            return warn!("could not transfer the leadership before closing client connections: {why}");
         }
         let serves_again = || status.role().epoch > epoch && status.serves();
         while !serves_again() && clock::mono().since(begun) < limit {
@@ -129,19 +143,20 @@ impl Running {
         }
     }
 
-    /// A leader makes another member the leader first: clients elsewhere lose no time to an election.
+    /// Makes a member give up its role. A leader first transfers the leadership, so that the clients of other
+    /// members do not have to wait for an election.
     fn hand_over(&self) {
         let Some(ensemble_status) = self.front.ensemble_status() else { return };
         let outcome = ensemble_status.outcome();
         self.inbox.push(CoreMessage::Member(MemberInput::Stop));
         match outcome.recv_timeout(Duration::from_millis(HAND_OVER_MS)) {
-            Ok(Ok(())) => info!("this member leads no more"),
-            Ok(Err(why)) => warn!("the leadership was not handed over: {why}"),
-            Err(_) => warn!("the leadership was not handed over in time"),
+            Ok(Ok(())) => info!("this member has given up its role in the ensemble"),
+            Ok(Err(why)) => warn!("could not transfer the leadership: {why}"),
+            Err(_) => warn!("timed out waiting for the leadership transfer"),
         }
     }
 
-    /// Connections send their last replies.
+    /// Waits for the connections to send their last replies and close.
     fn wait_for_connections(&self) {
         let begun = clock::mono();
         let patience = Duration::from_millis(FLUSH_MS);
@@ -151,15 +166,15 @@ impl Running {
     }
 }
 
-/// Ends the process when nothing else does.
+/// Spawns a thread that terminates the process if the shutdown takes too long.
 fn last_resort(drain_limit: Duration) {
     let watch = move || {
         std::thread::sleep(drain_limit + Duration::from_millis(LAST_RESORT_MS));
-        error!("something hangs; the process ends without waiting for it");
-        std::thread::sleep(Duration::from_millis(100)); // for the line above
+        error!("shutdown is taking too long; exiting without waiting for it to complete");
+        std::thread::sleep(Duration::from_millis(100)); // Allow time for the log line to be written.
         crate::kerberos::leave(0);
     };
     if let Err(e) = std::thread::Builder::new().name("last-resort".to_owned()).spawn(watch) {
-        warn!("the end is not watched over: {e}");
+        warn!("cannot start the thread that enforces the shutdown timeout: {e}");
     }
 }

@@ -1,10 +1,12 @@
-//! The request throttle in front of the node (`RequestThrottler`): off unless configured.
+//! Limits the number of requests that the node processes at once, like ZooKeeper's `RequestThrottler`.
+//! Disabled unless configured.
 //!
 //! # Invariants
 //!
-//! * Requests that wait keep their order; those of the same connection behind them wait too.
-//! * A request that waited too long still takes its place in the order: it is answered
-//!   THROTTLEDOP there.
+//! * Input waits in a single FIFO queue, so a request never overtakes an earlier one from the same
+//!   connection.
+//! * A request that has waited too long is still passed to the node, which answers it with `THROTTLEDOP` in
+//!   its proper order.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,17 +18,16 @@ use crate::metrics::{Metrics, Run};
 use crate::replica::{Input, Phase, Request};
 use crate::types::{Instant, Now};
 
-/// Lets requests into the node, or makes them wait.
+/// Passes requests to the node, or queues them while it has too many in process.
 pub struct RequestThrottle {
     settings: settings::Throttle,
     metrics: Arc<Metrics>,
     waiting: VecDeque<Input>,
-    /// How long those waited that were let in since the last [`RequestThrottle::advance`], ms.
+    /// Wait times, in milliseconds, of the requests admitted since the last [`RequestThrottle::advance`].
     waits: Run,
 }
 
 impl RequestThrottle {
-    /// A throttle with these settings.
     pub fn new(settings: &settings::Throttle, metrics: Arc<Metrics>) -> RequestThrottle {
         RequestThrottle {
             settings: settings.clone(),
@@ -36,7 +37,7 @@ impl RequestThrottle {
         }
     }
 
-    /// An input on its way to the node.
+    /// Passes `input` to the node, or queues it if the limit is reached.
     #[inline]
     pub fn offer(&mut self, node: &mut impl StateMachine, input: Input, now: Now) {
         if self.settings.request_throttle_max_requests.is_none() {
@@ -50,7 +51,8 @@ impl RequestThrottle {
         }
     }
 
-    /// Lets in what may go in now.
+    /// Passes queued input to the node until the limit is reached. Stale requests are dropped if the settings
+    /// say so.
     pub fn advance(&mut self, node: &mut impl StateMachine, now: Now) {
         self.waits.finish(&self.metrics.request_throttle_queue_time_ms);
         let Some(max) = self.settings.request_throttle_max_requests else { return };
@@ -76,17 +78,18 @@ impl RequestThrottle {
         }
     }
 
-    /// Requests that wait here.
+    /// Returns the number of queued inputs.
     pub fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Does none wait?
+    /// Returns whether the queue is empty.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// The connection is gone, or its client has given up by now.
+    /// Returns whether the request's connection is closed, or the request has waited longer than its session
+    /// timeout. Each check can be disabled in the settings.
     fn is_stale(&self, request: &Request, now: Instant) -> bool {
         let conn = request.conn();
         let gone = self.settings.request_stale_connection_check && conn.phase() == Phase::Closed;

@@ -1,8 +1,6 @@
-//! Threads without which there is no server.
+//! Threads that the server cannot run without.
 //!
-//! # Invariants
-//!
-//! * A panic of one of them ends the process: there is no half-alive server.
+//! If one of them panics, the process aborts. Otherwise the server would look alive while making no progress.
 
 use std::io;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -10,14 +8,14 @@ use std::time::Duration;
 
 use tracing::warn;
 
-/// A thread without which there is no server.
+/// A thread whose panic aborts the process.
 pub struct VitalThread {
     name: &'static str,
-    /// Disconnected when the thread is over.
+    /// Disconnects when the thread exits. Unlike a `JoinHandle`, this can be waited for with a timeout.
     over: Receiver<()>,
 }
 
-/// Ends the process if the thread that holds it panics. (A release build aborts at the panic itself.)
+/// A guard that aborts the process if its thread panics. A release build aborts on any panic even without it.
 pub struct Vital;
 
 impl Drop for Vital {
@@ -29,7 +27,7 @@ impl Drop for Vital {
 }
 
 impl VitalThread {
-    /// Starts it.
+    /// Spawns a thread called `name` that runs `work`.
     pub fn spawn(name: &'static str, work: impl FnOnce() + Send + 'static) -> io::Result<VitalThread> {
         let (alive, over) = channel();
         std::thread::Builder::new().name(name.to_owned()).spawn(move || {
@@ -40,10 +38,10 @@ impl VitalThread {
         Ok(VitalThread { name, over })
     }
 
-    /// Waits for its end, but not for long.
+    /// Waits up to `patience` for the thread to exit, and logs a warning if it does not.
     pub fn wait(&self, patience: Duration) {
         if self.over.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
-            warn!(thread = self.name, "did not end in time; what it still does is given up");
+            warn!(thread = self.name, "a thread did not exit in time; continuing the shutdown without it");
         }
     }
 }

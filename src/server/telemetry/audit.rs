@@ -1,12 +1,16 @@
-//! Between the server and the audit log: names of users, and everything that waits for a record.
+//! Connects the server to the audit log. Adds user names to records, and delays whatever must wait for a
+//! record to reach the disk.
+//!
+//! With `audit.required`, each record has a sequence number, called its *place*. The audit log reports the
+//! place up to which all records are on disk.
 //!
 //! # Invariants
 //!
 //! With `audit.required`:
 //!
-//! * A write or an administrative action begins only when a record of the request is on disk.
-//! * A connection's bytes leave only when every record about it is on disk. The check is made under the lock of
-//!   those bytes.
+//! * A write or an administrative action begins only after a record of the request is on disk.
+//! * A connection's output is sent only after every record about that connection is on disk. This is checked
+//!   under the lock of its output queue.
 //! * Nothing is served while the audit log cannot be written.
 
 use std::fmt::Write as _;
@@ -29,14 +33,15 @@ use crate::server::runtime::{CoreMessage, Queue};
 use crate::types::decision::{Decision, Operation, Outcome, Who};
 use crate::types::{Id, SessionId};
 
-/// An administrative action is refused because its record did not reach the disk.
+/// The error returned when an administrative action is refused because its audit record did not reach the
+/// disk.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the audit log cannot be written and audit.required is set: check the disk and the permissions of audit.file"
 )]
 pub struct Unrecorded;
 
-/// The audit log as the other modules of the server see it.
+/// The server's handle to the audit log.
 #[derive(Clone)]
 pub struct Audit {
     trail: Arc<Trail>,
@@ -46,12 +51,12 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// Over an open log; `providers` know the names of identities.
+    /// Wraps an open audit log. `providers` map identities to user names.
     pub fn new(trail: Arc<Trail>, providers: Providers, hold: Option<Arc<Hold>>) -> Audit {
         Audit { trail, providers: Arc::new(providers), hold }
     }
 
-    /// The log.
+    /// Returns the underlying audit log.
     pub fn trail(&self) -> &Arc<Trail> {
         &self.trail
     }
@@ -63,7 +68,8 @@ impl Audit {
         }
     }
 
-    /// Adds the time and the names of the user. Returns the record's place if records are required.
+    /// Adds the time and the user's names to `decision`, and records it. Returns the record's place if
+    /// `audit.required` is set.
     fn record(&self, conn: Option<&Conn>, decision: &Decision<'_>) -> Option<u64> {
         let identities = shorten::identities(decision.who.identities);
         let mut users = self.users(&identities);
@@ -83,8 +89,8 @@ impl Audit {
         self.trail.record(&decision)
     }
 
-    /// Passes a connection's messages to the core. With `audit.required`, each write among them is recorded first, and
-    /// they wait until these records are on disk.
+    /// Passes a connection's messages to the core loop. With `audit.required`, each write among them is
+    /// recorded first, and all of the messages are held back until these records are on disk.
     pub fn submit(&self, mut messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
         let Some(hold) = self.hold.as_ref().filter(|_| !messages.is_empty()) else {
             core.push_all(&mut messages);
@@ -99,7 +105,7 @@ impl Audit {
         hold.writes.submit(last.unwrap_or(0), messages, core);
     }
 
-    /// Before the server stops: waits briefly until the writes that were accepted have reached the core.
+    /// Waits briefly until all accepted writes have been passed to the core loop. Called at shutdown.
     pub fn flush_writes(&self) {
         if let Some(hold) = &self.hold {
             // Writes that are still held back never take effect, and their clients get no reply.
@@ -107,12 +113,13 @@ impl Audit {
         }
     }
 
-    /// Asks for permission to begin an administrative action. With `audit.required`, this records it as `invoked` and
-    /// blocks until that record is on disk.
+    /// Asks for permission to begin an administrative action. With `audit.required`, this records it as
+    /// `invoked` and blocks until that record is on disk.
     ///
     /// # Errors
     ///
-    /// The action must not be carried out. Its refusal is recorded if the file becomes writable again.
+    /// Fails if the record did not reach the disk. The caller must then not perform the action. The refusal
+    /// is recorded if the file becomes writable again.
     pub fn begin(&self, action: &Decision<'_>) -> Result<(), Unrecorded> {
         let Some(hold) = &self.hold else { return Ok(()) };
         let place = self.record(None, &Decision { outcome: Outcome::Invoked, ..*action });
@@ -131,7 +138,8 @@ impl Audit {
         }
     }
 
-    /// User names between commas, of schemes that have a provider (`AuthUtil.getUsers`).
+    /// Returns the comma-separated user names of those identities whose scheme has a provider
+    /// (`AuthUtil.getUsers`).
     fn users(&self, identities: &[Id]) -> String {
         let mut users = String::new();
         for id in identities.iter().filter(|id| self.providers.knows(&id.scheme)) {
@@ -146,7 +154,7 @@ impl Audit {
         users
     }
 
-    /// The life of a session.
+    /// Records that a session was opened, resumed, refused, closed or expired.
     pub fn session(&self, id: SessionId, what: SessionEvent, conn: Option<&Conn>) {
         let (operation, code) = match what {
             SessionEvent::Opened => (Operation::Connect, Code::Ok),
@@ -169,7 +177,7 @@ impl Audit {
         self.decided(conn, &decision);
     }
 
-    /// An identity was presented on a connection.
+    /// Records an authentication attempt on `conn`. `refused` is `None` if it succeeded.
     pub fn authenticated(
         &self,
         conn: &Conn,
@@ -188,7 +196,7 @@ impl Audit {
         self.login(Some(conn), who, scheme, refused);
     }
 
-    /// Somebody was refused before there was a session.
+    /// Records that authentication of `peer` failed before it had a session.
     pub fn refused_at(&self, peer: IpAddr, scheme: &str, refusal: &Refusal) {
         let who = Who { address: Some(peer), principal: refusal.who.as_deref(), ..Who::default() };
         self.login(None, who, scheme, Some(refusal));
@@ -205,11 +213,12 @@ impl Audit {
         self.decided(conn, &Decision { extra: &extra, ..decision });
     }
 
-    /// [`Audit::begin`] for the command `what`, sent by `user` from `address`. `detail` names no secret.
+    /// Calls [`Auditor::begin`] for the command `what`, sent by `user` from `address`. `detail` must not
+    /// contain secrets.
     ///
     /// # Errors
     ///
-    /// The command must not be carried out.
+    /// Fails if the record did not reach the disk. The caller must then not execute the command.
     pub fn begin_admin(
         &self,
         user: Option<&str>,
@@ -220,7 +229,7 @@ impl Audit {
         with_admin_decision(user, address, what, Code::Ok, detail, |action| self.begin(action))
     }
 
-    /// [`Audit::end`] for a command that was carried out or refused.
+    /// Calls [`Auditor::end`] for a command that was executed or refused.
     pub fn admin(&self, user: Option<&str>, address: Option<IpAddr>, what: &str, code: Code, detail: &str) {
         with_admin_decision(user, address, what, code, detail, |action| self.end(action));
     }
@@ -242,20 +251,26 @@ fn with_admin_decision<R>(
     record(&Decision { extra: &extra, ..Decision::new(who, Operation::Admin, code, 0) })
 }
 
-/// Replies, writes and administrative actions that wait for their records.
+/// Delays replies, writes and administrative actions until their audit records are on disk. Exists only for
+/// `audit.required`.
 #[derive(Default)]
 pub struct Hold {
+    /// All records up to this place are on disk.
     safe: AtomicU64,
+    /// Connections to wake when `safe` advances.
     waiting: Mutex<Vec<Arc<Conn>>>,
     /// Signalled after `safe` or `failed` has changed. Its mutex is `waiting`.
     changed: Condvar,
     writes: WriteGate,
-    /// Told when records cannot be written, and when they can again.
+    /// Called with `false` when records can no longer be written, and with `true` when they can again.
     service: OnceLock<Box<dyn Fn(bool) + Send + Sync>>,
+    /// Whether records cannot be written at the moment.
     failed: AtomicBool,
 }
 
 impl Hold {
+    /// Blocks until the record at `place` is on disk. Fails after `patience`, or as soon as the log cannot be
+    /// written.
     fn wait_until_safe(&self, place: u64, patience: Duration) -> Result<(), Unrecorded> {
         let deadline = Instant::now() + patience;
         let mut guard = self.waiting.lock();
@@ -269,8 +284,8 @@ impl Hold {
         Ok(())
     }
 
-    /// Takes a connection's outgoing bytes, if every record about them is on the disk; else
-    /// the connection is woken when more records are. `may_send` is as in [`Conn::take_portion`].
+    /// Takes a connection's outgoing bytes if every record about them is on disk. Otherwise arranges for the
+    /// connection to be woken when more records are. `may_send` is as in [`Conn::take_portion`].
     pub fn take_outgoing(
         &self,
         conn: &Arc<Conn>,
@@ -282,21 +297,24 @@ impl Hold {
             is_recorded = true;
             may_send()
         });
+        // If the records are on disk and nothing was taken, the output is held for another reason, and there
+        // is no record to wait for.
         if taken.is_some() || is_recorded {
             return taken;
         }
         self.waiting.lock().push(Arc::clone(conn));
-        // What became safe before it stood in the list would not wake it.
+        // Check again: if `safe` advanced before the connection was added to the list, no wake-up will come.
         conn.take_if_recorded(self.safe.load(Ordering::Acquire), into, may_send)
     }
 
-    /// `service` is called when records cannot be written (false), and when they can again.
+    /// Registers a callback that is called with `false` when records can no longer be written, and with
+    /// `true` when they can again.
     pub fn on_service(&self, service: impl Fn(bool) + Send + Sync + 'static) {
         if self.failed.load(Ordering::Acquire) {
             service(false);
         }
         let first = self.service.set(Box::new(service));
-        debug_assert!(first.is_ok(), "there is one server");
+        debug_assert!(first.is_ok(), "the callback is registered only once");
     }
 }
 

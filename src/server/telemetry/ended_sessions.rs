@@ -1,12 +1,15 @@
-//! The record of sessions that have ended: who held each, why it ended, and when it was last heard.
+//! Remembers sessions that have ended: who held each one, why it ended, and when its client was last heard
+//! from.
 //!
-//! A session usually expires long after its connection has closed, so what is known about its client is kept until the
-//! closing transaction is applied. Each member keeps only what it has seen itself; the console joins the records of all.
+//! A session usually expires long after its connection has closed, so the details of its client are kept
+//! until the closing transaction is applied. Each member keeps only what it has seen itself, and the console
+//! merges the records of all members. Nothing is persisted.
 //!
 //! # Invariants
 //!
-//! * Every table is bounded in the number and the size of its entries. Nothing here is persistent.
-//! * Sessions that their clients closed are kept apart, so that short-lived clients do not displace the expired ones.
+//! * Every table is bounded in both the number and the size of its entries.
+//! * Sessions that were closed by their clients are kept in a separate list, so that short-lived clients do
+//!   not displace the expired sessions.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -26,9 +29,9 @@ use crate::types::{Id, Instant, SessionEnd, SessionId};
 struct Notes {
     client: Option<String>,
     identity: Option<String>,
-    /// When its own connection last heard the client.
+    /// When the session's connection last heard from the client.
     heard: Option<Instant>,
-    /// When its timeout began to count, if it has expired.
+    /// If the session has expired, the time from which its timeout was counted.
     reported: Option<Instant>,
     cause: Option<SessionEnd>,
 }
@@ -43,15 +46,19 @@ impl Notes {
 
 #[derive(Debug, Default)]
 struct Tables {
-    /// Notes in two generations. A member that synchronizes by snapshot never sees the end of some sessions, so the
-    /// older generation is dropped whenever the newer one is full.
+    /// Details of live sessions, in two generations. A member that synchronizes by snapshot never sees some
+    /// sessions end, so their entries would accumulate. The older generation is therefore dropped whenever
+    /// the newer one is full.
     newer: HashMap<SessionId, Notes>,
     older: HashMap<SessionId, Notes>,
+    /// Sessions that were closed by their clients, oldest first.
     closed: VecDeque<EndedSession>,
+    /// Sessions that ended for any other reason, oldest first.
     ended: VecDeque<EndedSession>,
 }
 
 impl Tables {
+    /// Returns the details of a session, creating them or moving them to the newer generation as needed.
     fn notes(&mut self, id: SessionId) -> &mut Notes {
         if self.newer.len() >= SESSION_CLIENTS_KEPT {
             let full = std::mem::take(&mut self.newer);
@@ -72,19 +79,20 @@ impl Tables {
     }
 }
 
-/// The record of one member.
+/// The ended sessions that this member knows about.
 #[derive(Debug, Default)]
 pub struct EndedSessions(Mutex<Tables>);
 
 impl EndedSessions {
-    /// A connection is gone, and its session lives on.
+    /// Saves the client's details when a connection closes while its session stays alive.
     pub fn disconnected(&self, conn: &Conn) {
         if let Some(session) = conn.session() {
             self.0.lock().notes(session.id).describe(conn);
         }
     }
 
-    /// The leader has seen the identities of another member's client. They outlive that member.
+    /// Saves the identities that the leader has seen for a client of another member, so that they are still
+    /// known if that member fails.
     pub fn identified(&self, id: SessionId, identities: &[Id]) {
         let mut tables = self.0.lock();
         let notes = tables.notes(id);
@@ -96,7 +104,7 @@ impl EndedSessions {
         }
     }
 
-    /// This member has decided to end a session.
+    /// Notes that this member has decided to end a session, and why.
     pub fn ending(&self, id: SessionId, cause: SessionEnd, silent_since: Option<Instant>) {
         let mut tables = self.0.lock();
         let notes = tables.notes(id);
@@ -134,7 +142,8 @@ impl EndedSessions {
         log(&session);
     }
 
-    /// The first `limit` sessions that `is_wanted` accepts, of those that clients closed or of the others.
+    /// Returns the first `limit` sessions that `is_wanted` accepts. `by_client` selects the sessions that
+    /// their clients closed; otherwise all other sessions are searched.
     pub fn page(
         &self,
         by_client: bool,
@@ -149,14 +158,15 @@ impl EndedSessions {
     }
 }
 
-/// The name by which an operator knows the client: its principal, or else the first other identity that it has proven.
+/// Returns the name by which an operator knows the client: its principal or, failing that, its first other
+/// authenticated identity.
 pub fn identity_of(conn: &Conn) -> Option<String> {
     conn.login().map(|login| clip(&login.principal)).or_else(|| first_name(&conn.identities()))
 }
 
 fn first_name(identities: &[Id]) -> Option<String> {
     let named = identities.iter().find(|id| !matches!(id.scheme.as_str(), "ip" | "super"))?;
-    // `Display` leaves the hash of a digest out.
+    // `Display` omits the password hash of a digest identity.
     Some(clip(&named.to_string()))
 }
 
@@ -167,7 +177,7 @@ fn log(ended: &EndedSession) {
         SessionEnd::ByClient => return,
         SessionEnd::ByServer if ended.client.is_none() => return debug!(%session, "session ended"),
         SessionEnd::Expired => {
-            "session expired: its client was silent for longer than its time-out".to_owned()
+            "session expired: its client was silent for longer than the session timeout".to_owned()
         }
         cause => format!("session ended: {cause}"),
     };

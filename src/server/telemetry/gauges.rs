@@ -1,8 +1,7 @@
-//! The gauges of the live server.
+//! Computes the current values of the server's gauges.
 //!
-//! # Invariants
-//!
-//! * The state is locked for a few numbers at a time.
+//! Locks on the shared state are held only long enough to read a few numbers, so that monitoring does not
+//! delay requests.
 
 use crate::metrics::Gauges;
 use crate::os::{clock, process};
@@ -14,7 +13,7 @@ fn int(n: impl TryInto<i64>) -> i64 {
     n.try_into().unwrap_or(i64::MAX)
 }
 
-/// What a member of an ensemble has beside, by its role.
+/// Adds the gauges that only an ensemble member has. Which ones it has depends on its role.
 fn of_quorum(gauges: &mut Gauges, front: &Front, ensemble_status: &EnsembleStatus) {
     let mode = ensemble_status.mode();
     let Some(status) = ensemble_status.status().filter(|_| mode != ServerRole::ReadOnly) else { return };
@@ -36,7 +35,7 @@ fn of_quorum(gauges: &mut Gauges, front: &Front, ensemble_status: &EnsembleStatu
     }
 }
 
-/// All gauges of the server.
+/// Returns the current values of all gauges.
 pub fn gauges(front: &Front) -> Gauges {
     let stats = &front.metrics.stats;
     let mut gauges = Gauges {

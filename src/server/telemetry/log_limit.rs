@@ -1,4 +1,4 @@
-//! Which of many like lines are logged: a few a second.
+//! A rate limiter for repetitive log lines.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU32, AtomicU64};
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64};
 use crate::limits::REFUSALS_LOGGED_PER_SECOND;
 use crate::types::Instant;
 
-/// Lets a few lines a second through and counts the rest.
+/// Allows a few log lines per second and counts the ones that it suppresses.
 #[derive(Default)]
 pub struct LogLimit {
     second: AtomicU64,
@@ -15,10 +15,11 @@ pub struct LogLimit {
 }
 
 impl LogLimit {
-    /// How many were kept back since the last one that passed; `None` when this one is, too.
+    /// Returns `None` if this line should be suppressed. Otherwise returns the number of lines suppressed
+    /// since the last one that was logged.
     pub fn passes(&self, now: Instant) -> Option<u64> {
         let second = now.millis() / 1000;
-        // Threads that race here let a line more through, no harm.
+        // A race between threads can let an extra line through, which is harmless.
         if self.second.swap(second, Relaxed) != second {
             self.passed.store(0, Relaxed);
         }

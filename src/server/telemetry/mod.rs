@@ -1,14 +1,14 @@
-//! What a server tells of itself: metrics, four-letter words, the audit log.
+//! Everything that a server reports about itself: metrics, four-letter words and the audit log.
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | [`observer`] | events of the node, given to metrics, audit and log |
-//! | [`request_metrics`] | latencies, stages, queues, slow operations |
-//! | [`gauges`], [`scrape`] | numbers that are read when somebody asks, and the page of Prometheus |
-//! | [`source`], [`status`], [`sessions`] | answers of four-letter words, admin commands and `doctor sessions` |
+//! | [`observer`] | turns the node's events into metrics, audit records and log lines |
+//! | [`request_metrics`] | request latencies, queue sizes and slow operations |
+//! | [`gauges`], [`scrape`] | values that are computed on demand, and the Prometheus endpoint |
+//! | [`source`], [`status`], [`sessions`] | data for four-letter words, admin commands and `doctor sessions` |
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
-//! | [`log_limit`] | how many like lines are logged |
-//! | [`audit`] | the audit log, and replies that wait for it |
+//! | [`log_limit`] | rate limiting for repetitive log lines |
+//! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
 pub mod audit;
 pub mod ended_sessions;

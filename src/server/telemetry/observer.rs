@@ -1,10 +1,11 @@
-//! What the node tells about itself, as metrics, audit decisions and log lines.
+//! Turns the node's events into metrics, audit records and log lines.
 //!
 //! # Invariants
 //!
-//! * Nothing here waits, and counting takes no lock.
-//! * Refusals are logged a few times a second; those beyond are counted, in metrics and in the next line.
-//! * Log lines name sessions and addresses, never data, passwords or tokens.
+//! * Nothing here blocks on I/O, and updating a counter takes no lock.
+//! * Authentication failures are logged at a limited rate. Suppressed ones are still counted, in the metrics
+//!   and in the next line that is logged.
+//! * Log lines contain sessions and addresses, but never znode data, passwords or tokens.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,24 +30,25 @@ use crate::tree::QuotaExceeded;
 use crate::types::decision::Decision;
 use crate::types::{OnceEvery, SessionId};
 
-/// Takes note of what the node does.
+/// The server's implementation of [`Observe`].
 pub struct Observer {
     metrics: Arc<Metrics>,
     /// The audit log; `None` when it is off.
     audit: Option<Audit>,
     ended_sessions: Arc<EndedSessions>,
     refusals: RefusalLog,
-    /// A member that loses its role drops all its connections in one step.
+    /// Rate limit for "connection dropped" lines. A member that loses its role drops all its connections at
+    /// once.
     drop_lines: LogLimit,
     quota_lines: LogLimit,
     held_lines: OnceEvery,
     measures: RequestMetrics,
-    /// Is there a name that clients of the `ensemble` scheme have to say?
+    /// Whether an ensemble name is configured for the `ensemble` authentication scheme.
     named: bool,
 }
 
 impl Observer {
-    /// Counts in `metrics`, and hands decisions to `audit` if there is one.
+    /// Creates an observer that updates `metrics`, and records decisions in `audit` if it is given.
     pub fn new(
         metrics: Arc<Metrics>,
         audit: Option<Audit>,
@@ -101,12 +103,15 @@ impl Observer {
         info!(
             %session, %peer, mechanism = login.mechanism.name(), principal, id = login.id, "logged in"
         );
+        // Warn only the first time. Later occurrences are counted in the metrics.
         if login.mechanism == Mechanism::DigestMd5 && !conn.encrypted() && logins.bare_digest() {
-            warn!(%peer, "logins by DIGEST-MD5 without TLS: whoever listens can try passwords; use Kerberos or TLS");
+            warn!(%peer, "a client authenticated with DIGEST-MD5 without TLS, which exposes its password to \
+                 guessing by an eavesdropper; use Kerberos or TLS");
         }
     }
 
-    /// A client has said which ensemble it looks for (`EnsembleAuthenticationProvider`).
+    /// Counts a client's check of the ensemble name (`EnsembleAuthenticationProvider`). `this` is whether the
+    /// name matched.
     fn meant_ensemble(&self, this: bool) {
         match (self.named, this) {
             (false, _) => self.metrics.ensemble_auth_skip.inc(),
@@ -115,7 +120,8 @@ impl Observer {
         }
     }
 
-    /// One line a refusal: code, cause, cure, and who.
+    /// Counts a failed authentication and, subject to the rate limit, logs the client, the reason code, the
+    /// cause and the remedy.
     fn refused(&self, conn: &Conn, scheme: &str, who: Option<&str>, refusal: &Refusal) {
         let reason = refusal.reason;
         self.metrics.logins.refused(reason.code());
@@ -134,6 +140,7 @@ impl Observer {
         );
     }
 
+    /// Counts a watch event that was sent to `told` connections, in `bytes` bytes altogether.
     fn fired(&self, kind: EventKind, told: usize, bytes: usize) {
         let metrics = &self.metrics;
         let told_count = i64::try_from(told).unwrap_or(i64::MAX);
@@ -144,6 +151,7 @@ impl Observer {
             EventKind::ChildrenChanged => metrics.node_children_watch_count.record(told_count),
         }
         metrics.stats.packets_sent.add(told as u64);
+        // ZooKeeper does not count the 4-byte length prefix of each frame.
         metrics.watch_bytes.add(bytes.saturating_sub(4 * told) as u64);
     }
 
@@ -152,14 +160,14 @@ impl Observer {
         match event {
             HoldEvent::Begins { connections } => {
                 own.connections_held.add(connections as u64);
-                info!(connections, "client connections stay open until there is a leader again");
+                info!(connections, "holding client connections open until there is a leader again");
             }
             HoldEvent::Closes { connections, why } => {
                 own.held_connections_closed.add(connections as u64);
-                info!(connections, "held client connections are closed: {why}");
+                info!(connections, "closing the held client connections: {why}");
             }
             HoldEvent::Resumes { connections, requests } => {
-                info!(connections, requests, "held client connections are served again");
+                info!(connections, requests, "resuming service on the held client connections");
             }
         }
     }
@@ -173,7 +181,7 @@ impl Observer {
             }
             SessionEvent::Refused => {
                 self.metrics.connection_revalidate_count.inc();
-                info!(session = %id, "session refused: unknown, expired, or another password");
+                info!(session = %id, "session refused: it is unknown or has expired, or the session password is wrong");
             }
             SessionEvent::Closed => debug!(
                 session = %id,
@@ -181,7 +189,7 @@ impl Observer {
                 identity = conn.and_then(identity_of),
                 "session closed"
             ),
-            // It is logged when it has ended.
+            // `EndedSessions` logs the expiry once the session has actually ended.
             SessionEvent::Expired => self.metrics.stale_sessions_expired.inc(),
         }
         if let Some(audit) = &self.audit {
@@ -248,7 +256,7 @@ impl Observe for Observer {
             Event::Ended(ref end) => self.ended_sessions.ended(end),
             Event::DigestMismatch { zxid, expected, found } => {
                 self.metrics.digest_mismatches_count.inc();
-                error!(%zxid, expected, found, "bug: the tree's digest differs from the transaction's");
+                error!(%zxid, expected, found, "bug: the tree's digest differs from the digest recorded in the transaction");
             }
             Event::DigestMispredicted { zxid } => {
                 info!(%zxid, "ignoring a wrong digest: a ZooKeeper leader miscalculates it after a write to /");

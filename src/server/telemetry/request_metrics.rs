@@ -1,10 +1,14 @@
-//! What the node tells, as numbers: latencies, stages, queues, slow operations, who asks most.
+//! Request metrics: latencies, time per stage, queue sizes, slow operations, and the busiest clients and
+//! paths.
+//!
+//! The common path takes no lock. Only slow requests and a small sample of the others cause more work than
+//! updating counters.
 //!
 //! # Invariants
 //!
-//! * Counting takes no lock; only what was slow, and one of many requests, does more than count.
-//! * Ages of transactions compare the clocks of two servers: negative ones are left out, as in ZooKeeper.
-//! * [`Work`] begins and ends on the core's thread alone.
+//! * The age of a transaction compares the wall clocks of two servers and can be negative. Such values are
+//!   not recorded, as in ZooKeeper.
+//! * [`Work`] begins and ends only inside the core loop, so a single start time is enough.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -23,25 +27,27 @@ use crate::replica::{Applied, Conn, Round, Work, operation_of};
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, ServerRole};
 
-/// Records the age of so many transactions.
+/// Records the age of `times` transactions, unless it is negative.
 pub fn aged(summary: &Summary, age_ms: i64, times: usize) {
     if age_ms >= 0 {
         summary.record_many(age_ms, times);
     }
 }
 
-/// Counts what the node tells.
+/// Updates the request metrics from the node's events.
 pub struct RequestMetrics {
     metrics: Arc<Metrics>,
-    /// Is this a member of an ensemble? A standalone ZooKeeper has no commit stage and counts none.
+    /// Whether this server is an ensemble member. A standalone ZooKeeper has no commit stage and records no
+    /// metrics for it.
     member: bool,
-    /// `slow.operations.thresholdMs`, ns; the largest number where nothing is called slow.
+    /// `slow.operations.thresholdMs` in nanoseconds, or `u64::MAX` if it is disabled.
     slow_ns: u64,
     /// `requestStaleLatencyCheck`.
     stale_by_latency: bool,
     logged: LogLimit,
+    /// When the work that is currently being timed began, in nanoseconds on the monotonic clock.
     begun: AtomicU64,
-    /// What the round took that ended last, ns.
+    /// Duration of the most recent round of applying transactions, in nanoseconds.
     round_ns: AtomicU64,
 }
 
@@ -49,7 +55,7 @@ thread_local! {
     static REQUESTS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// True once in [`TOP_SAMPLE`] calls of a thread.
+/// Returns `true` once in every [`TOP_SAMPLE`] calls on each thread.
 #[inline]
 fn is_sample() -> bool {
     REQUESTS.with(|count| {
@@ -60,7 +66,6 @@ fn is_sample() -> bool {
 }
 
 impl RequestMetrics {
-    /// Counts in `metrics`.
     pub fn new(metrics: Arc<Metrics>, settings: &Settings) -> RequestMetrics {
         let slow = settings.metrics.slow_threshold_ms;
         RequestMetrics {
@@ -74,11 +79,11 @@ impl RequestMetrics {
         }
     }
 
-    /// A request was answered.
+    /// Records a request that has been answered with a frame of `bytes` bytes.
     #[inline]
     pub fn answered(&self, conn: &Conn, op: OpCode, path: &str, stages: &StageTimes, bytes: usize) {
         let metrics = &self.metrics;
-        let body = bytes.saturating_sub(4); // ZooKeeper counts without the frame's length
+        let body = bytes.saturating_sub(4); // ZooKeeper does not count the length prefix.
         metrics.stats.packets_sent.inc();
         metrics.stats.client_responses.record(body);
         metrics.response_bytes.add(body as u64);
@@ -86,7 +91,7 @@ impl RequestMetrics {
         if let Some(nanos) = stages.latency() {
             metrics.request_served(nanos, write);
             if self.member && !write && stages.admitted != Instant::default() {
-                metrics.read_commitproc_time_ms.record_ns(nanos); // it stood behind a write
+                metrics.read_commitproc_time_ms.record_ns(nanos); // This read was queued after a write.
             }
             if nanos >= self.slow_ns {
                 self.slow(conn, op, path, stages, nanos);
@@ -100,10 +105,10 @@ impl RequestMetrics {
         }
     }
 
-    /// Path, data and stat bytes of a read, by top-level path (`DataTree.updateReadStat`).
+    /// Records the size of a read (path, data and stat) under its top-level path (`DataTree.updateReadStat`).
     #[inline]
     pub fn read_by_namespace(&self, op: OpCode, path: &str, bytes: usize) {
-        /// Frame length, reply header and the length of the data: what stands before it.
+        /// Bytes that precede the data in a reply: the frame length, the reply header and the data length.
         const BEFORE_DATA: usize = 4 + 16 + 4;
         const STAT: usize = 68;
         let read = match op {
@@ -117,7 +122,8 @@ impl RequestMetrics {
         }
     }
 
-    /// So many znodes were written: path and data bytes of each, by top-level path (`DataTree.updateWriteStat`).
+    /// Records `times` writes of `bytes` data bytes each, plus the path, under the top-level path
+    /// (`DataTree.updateWriteStat`).
     pub fn written(&self, path: &str, bytes: usize, times: usize) {
         if let Some(namespace) = top_namespace(path) {
             let sum = i64::try_from(path.len() + bytes).unwrap_or(i64::MAX);
@@ -125,7 +131,7 @@ impl RequestMetrics {
         }
     }
 
-    /// One of many requests: who asks, and for what.
+    /// Adds a sampled request to the statistics of the busiest principals and path prefixes.
     #[cold]
     fn sample(&self, conn: &Conn, path: &str) {
         let weight = u64::from(TOP_SAMPLE);
@@ -168,7 +174,7 @@ impl RequestMetrics {
         self.metrics.slow.add(slow);
     }
 
-    /// So many transactions were applied, of which all that is true.
+    /// Records `times` applied transactions that are all described by `applied`.
     pub fn applied(&self, applied: &Applied, times: usize) {
         let metrics = &self.metrics;
         let stages = &applied.stages;
@@ -197,7 +203,7 @@ impl RequestMetrics {
         }
     }
 
-    /// The commit stage of an ensemble's member (`CommitProcessor`).
+    /// Records the metrics of ZooKeeper's `CommitProcessor`, which only an ensemble member has.
     fn committed(&self, applied: &Applied, times: usize) {
         let (metrics, stages) = (&self.metrics, &applied.stages);
         metrics.request_commit_queued.add(times as u64);
@@ -220,11 +226,12 @@ impl RequestMetrics {
         }
     }
 
-    /// Some work begins.
+    /// Starts timing a piece of work.
     pub fn begins(&self, _work: Work) {
         self.begun.store(clock::mono().0, Relaxed);
     }
 
+    /// Records the time since the matching call to `begins`.
     pub fn ends(&self, work: Work) {
         let nanos = clock::mono().0.saturating_sub(self.begun.load(Relaxed));
         match work {
@@ -235,7 +242,7 @@ impl RequestMetrics {
         }
     }
 
-    /// Everything that was committed is applied.
+    /// Records a completed round of applying committed transactions.
     pub fn round(&self, round: &Round) {
         let metrics = &self.metrics;
         let nanos = self.round_ns.load(Relaxed);
@@ -254,7 +261,8 @@ impl RequestMetrics {
         metrics.reads_issued_from_session_queue.record_len(round.reads);
     }
 
-    /// A learner's stream begins or ends.
+    /// Records that the synchronization of a learner begins or ends. `snapshot` distinguishes SNAP from DIFF,
+    /// and `in_flight` is the number of such synchronizations in progress.
     pub fn sync(&self, snapshot: bool, in_flight: usize, begins: bool) {
         let metrics = &self.metrics;
         let (count, size) = match snapshot {
@@ -268,12 +276,13 @@ impl RequestMetrics {
     }
 }
 
-/// Has the client given the request up by now?
+/// Returns whether a latency of `nanos` exceeds the session timeout, in which case the client has given up on
+/// the request.
 fn is_stale(conn: &Conn, nanos: u64) -> bool {
     conn.session().is_some_and(|session| nanos / 1_000_000 > u64::from(session.timeout_ms()))
 }
 
-/// Where most of the time of a request went; a read has but one stage.
+/// Returns the name of the stage in which a request spent the most time. A read has only one stage.
 fn longest(stages: &StageTimes) -> &'static str {
     let all = [
         ("queue", stages.queued()),

@@ -1,10 +1,10 @@
-//! What a scrape gets: the exposition of the live server.
+//! Produces the server's metrics in the Prometheus text format.
 //!
 //! # Invariants
 //!
-//! * The state is locked for a few numbers at a time; nothing here grows with the number of znodes, but for those of
-//!   the top level.
-//! * The keytab is looked into at most every [`KEYTAB_LOOK_MS`]; keys stay in it.
+//! * Locks on the shared state are held only briefly. The cost of a scrape grows with the number of top-level
+//!   znodes, but not with the size of the tree.
+//! * The keytab is read at most once every [`KEYTAB_LOOK_MS`], and no key material is retained.
 
 pub mod port;
 
@@ -31,27 +31,29 @@ use crate::server::clients::front::Front;
 use crate::tree::UsageScan;
 use crate::types::{Instant, ServerRole, Subtree};
 
-/// Seconds of a day.
+/// Seconds per day.
 const DAY: i64 = 86_400;
 
-/// The newest key of a principal: its number, and when it was written, Unix time.
+/// A principal, the version number (kvno) of its newest key, and when that key was written, in Unix seconds.
 type Newest = (String, u32, i64);
 
-/// Makes expositions.
+/// Renders the metrics for each scrape.
 pub struct Scraper {
     front: Arc<Front>,
     window: Mutex<Window>,
     keytab: Option<PathBuf>,
     keytab_max_age: Option<i64>,
+    /// When the keytab was last read, and the newest keys that it held.
     looked: Mutex<Option<(Instant, Vec<Newest>)>>,
     dirs: [(&'static str, PathBuf); 2],
     audited: bool,
-    /// Memory that the process may use, where `jvm_` aliases are wanted; it does not change.
+    /// `Some` if the `jvm_` aliases are enabled. The inner value is the process's memory limit, if it has
+    /// one, which is read only once.
     machine: Option<Option<u64>>,
 }
 
 impl Scraper {
-    /// Over a server that may not serve yet.
+    /// Creates a scraper. It works even before the server has begun to serve.
     pub fn new(settings: &Settings, front: Arc<Front>) -> Scraper {
         let storage = &settings.storage;
         Scraper {
@@ -66,18 +68,19 @@ impl Scraper {
         }
     }
 
-    /// The counters.
+    /// Returns the server's metrics.
     pub fn metrics(&self) -> &Metrics {
         &self.front.metrics
     }
 
-    /// The whole exposition now.
+    /// Returns all metrics in the Prometheus text format.
     pub fn text(&self) -> String {
         let (gauges, beyond) = (gauges(&self.front), self.beyond());
         self.window.lock().exposition(&self.front.metrics, &gauges, &beyond, clock::mono())
     }
 
-    /// What this server knows beside its gauges.
+    /// Collects the values that are exported in addition to the gauges, such as certificate expiry and disk
+    /// space.
     pub fn beyond(&self) -> ServerFacts {
         let seconds = clock::now().wall_ms / 1000;
         let serving = self.front.serving();
@@ -117,7 +120,7 @@ impl Scraper {
         let now = clock::mono();
         let mut looked = self.looked.lock();
         if looked.as_ref().is_none_or(|(at, _)| now.since(*at).as_millis() >= u128::from(KEYTAB_LOOK_MS)) {
-            // One that cannot be read now has no keys; logins say why.
+            // An unreadable keytab is reported as having no keys. Failing authentications log the reason.
             *looked = Some((now, keytab::read(file).map(|keytab| newest(&keytab)).unwrap_or_default()));
         }
         let keys = looked.iter().flat_map(|(_, keys)| keys);
@@ -131,7 +134,7 @@ impl Scraper {
     }
 }
 
-/// The limits in force, and how often each was felt.
+/// Returns the configured limits, and how often each has delayed or refused a request.
 pub fn limits(fair_share: &FairShare) -> Vec<LimitFacts> {
     let of = |rule: &Arc<Rule>| LimitFacts {
         name: rule.limit.name.clone(),
@@ -141,14 +144,15 @@ pub fn limits(fair_share: &FairShare) -> Vec<LimitFacts> {
     fair_share.rules().all.iter().map(of).collect()
 }
 
-/// The largest top-level znodes. The tree is given back between two steps.
+/// Returns the largest top-level subtrees. The lock on the tree is released between the steps of the scan.
 fn subtrees(shared: &Shared) -> Vec<Subtree> {
     let mut scan = UsageScan::new("/", 1, TOP_PRINTED);
     while scan.step(&shared.store().tree) {}
     scan.largest()
 }
 
-/// The part of an exposition that has samples of these names (`name[]` of Java's servlet).
+/// Keeps only the samples with one of the given names, with their `HELP` and `TYPE` lines. This implements
+/// the `name[]` parameter of the Java servlet.
 fn only(text: &str, names: &[&str]) -> String {
     let (mut part, mut head) = (String::new(), String::new());
     let push = |to: &mut String, line: &str| {
@@ -170,7 +174,7 @@ fn only(text: &str, names: &[&str]) -> String {
     part
 }
 
-/// The keytab that clients' tickets are opened with.
+/// Returns the path of the keytab with which clients' tickets are decrypted.
 fn keytab_of(settings: &Settings) -> Option<PathBuf> {
     let auth = &settings.auth;
     let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&auth.sasl_serverconfig));
@@ -223,7 +227,7 @@ mod tests {
             assert!(text.lines().any(|l| l == line), "{line}");
         }
         assert!(text.contains("oxkeeper_disk_free_bytes{dir=\"data\"}"));
-        assert!(!text.contains("oxkeeper_disk_free_bytes{dir=\"log\"}"), "what cannot be asked is left out");
+        assert!(!text.contains("oxkeeper_disk_free_bytes{dir=\"log\"}"), "a directory that does not exist is omitted");
         assert!(text.contains("oxkeeper_certificate_expiry_seconds{port=\"quorum\"} -"));
         assert!(text.contains("jvm_memory_bytes_max{area=\"heap\"}"));
     }

@@ -1,9 +1,9 @@
-//! Who is connected, for `oxkeeper doctor sessions`: asked by root over the rescue socket.
+//! The list of connected sessions for `oxkeeper doctor sessions`, which root requests over the rescue socket.
 //!
 //! # Invariants
 //!
-//! * Names and times alone: no password, no token, no data.
-//! * At most [`SESSIONS_TOLD`] connections are told.
+//! * The report contains only names and times, never passwords, tokens or znode data.
+//! * At most [`SESSIONS_TOLD`] connections are listed.
 
 use std::collections::BTreeMap;
 
@@ -17,35 +17,35 @@ use crate::server::clients::front::Front;
 /// One connection with a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionRow {
-    /// The session, as `cons` writes it.
+    /// The session id, formatted as in `cons`.
     pub session: String,
     /// Address and port of the client.
     pub peer: String,
-    /// When the connection came, ms of Unix time.
+    /// When the connection was established, in milliseconds since the Unix epoch.
     pub since_ms: i64,
-    /// How it logged in by SASL; `None` if it did not.
+    /// The SASL mechanism, or `None` if the client has not authenticated with SASL.
     pub mechanism: Option<String>,
-    /// The name that it proved.
+    /// The authenticated principal.
     pub principal: Option<String>,
-    /// When its ticket ends, seconds of Unix time (Kerberos).
+    /// When the client's Kerberos ticket expires, in seconds since the Unix epoch.
     pub ticket_ends: Option<i64>,
 }
 
-/// Everything that is told.
+/// The report that is sent to `oxkeeper doctor sessions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sessions {
-    /// The server's clock, ms of Unix time.
+    /// The server's current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
-    /// The connections.
+    /// The connections that have a session.
     pub sessions: Vec<SessionRow>,
-    /// Connections beyond the bound, which are not told.
+    /// Number of connections that were omitted because of the limit.
     pub more: usize,
-    /// Refused logins since the start, by the code of the reason.
+    /// Number of failed authentications since startup, by reason code.
     pub refusals: BTreeMap<String, u64>,
 }
 
 impl Sessions {
-    /// What there is now.
+    /// Builds the report from the server's current connections.
     pub(in crate::server) fn of(front: &Front) -> Sessions {
         let serving = front.serving();
         let all = serving.map(|s| s.shared.connections()).unwrap_or_default();

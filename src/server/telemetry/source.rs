@@ -1,10 +1,10 @@
-//! What four-letter words and admin commands are told: [`Source`] over the live server.
+//! Implements [`Source`] for a running server. It supplies the data for four-letter words and admin commands.
 //!
 //! # Invariants
 //!
-//! * The state is held only while it is copied out, or while a bounded text is written:
-//!   applying waits for no client.
-//! * `cons`, `crst` and the connections of `dump` are those of the port that was asked.
+//! * Locks on the shared state are held only while data is copied or a bounded amount of text is formatted. A
+//!   slow client therefore cannot delay the applying of transactions.
+//! * `cons`, `crst` and the connection list of `dump` cover only the port on which the command arrived.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -24,21 +24,23 @@ use crate::server::clients::front::Front;
 use crate::types::{ConnId, ServerRole, SessionId, Zxid};
 use crate::watch::Listed;
 
-/// The live server, as a client of one of its ports sees it.
+/// A view of the running server from one of its client ports.
 pub struct WordSource<'a> {
     pub(in crate::server) front: &'a Front,
+    /// The connection that sent the command, if it came from a client port.
     asking: Option<&'a Conn>,
-    /// Of which port are the connections?
+    /// Whether connections are listed for the secure port instead of the plain one.
     secure: bool,
 }
 
 impl<'a> WordSource<'a> {
-    /// What `asking`, a connection, is told.
+    /// Creates the view for a command that was sent on the connection `asking`.
     pub fn new(front: &'a Front, asking: &'a Conn) -> WordSource<'a> {
         WordSource { front, asking: Some(asking), secure: asking.secure }
     }
 
-    /// What somebody is told who is no client; connections are those of one of the ports.
+    /// Creates the view for a command that did not arrive on a client port. `secure` selects the port whose
+    /// connections are listed.
     pub fn of_port(front: &'a Front, secure: bool) -> WordSource<'a> {
         WordSource { front, asking: None, secure }
     }
@@ -51,7 +53,7 @@ impl<'a> WordSource<'a> {
         self.front.serving().map(|s| &*s.shared)
     }
 
-    /// The leader tracks the sessions of the ensemble.
+    /// Returns the sessions without expiry times, because only the leader tracks those.
     fn sessions_of_learner(&self) -> SessionsStatus {
         let sessions = |shared: &Shared| {
             let store = shared.store();
@@ -85,6 +87,7 @@ impl<'a> WordSource<'a> {
         });
         ConnectionRow {
             peer: conn.peer,
+            // The bits are those of Java's `SelectionKey`: `OP_READ` is 1 and `OP_WRITE` is 4.
             interest_ops: u32::from(reads) | u32::from(writes) << 2,
             outstanding: u64::from(conn.in_flight()),
             received: stats.received.load(Relaxed),
@@ -94,7 +97,7 @@ impl<'a> WordSource<'a> {
     }
 }
 
-/// Sessions by their connections.
+/// Maps each connection to its session.
 fn sessions_of(shared: &Shared) -> HashMap<ConnId, SessionId> {
     shared.connections().iter().map(|conn| (conn.id, conn.session_id())).collect()
 }
@@ -103,7 +106,7 @@ fn signed(n: u64) -> i64 {
     i64::try_from(n).unwrap_or(i64::MAX)
 }
 
-/// What `cons` calls an operation (`FinalRequestProcessor`'s `lastOp`).
+/// Returns the abbreviation that `cons` prints for an operation (`lastOp` in `FinalRequestProcessor`).
 fn operation_name(op: i32) -> &'static str {
     use OpCode::*;
     match OpCode::from_number(op) {
@@ -149,7 +152,7 @@ impl Source for WordSource<'_> {
         if let Some(shared) = self.shared() {
             status.outstanding = shared.outstanding() as u64;
             let store = shared.store();
-            // Before its first transaction an established leader is at the beginning of its epoch.
+            // Until its first transaction, a new leader reports the zxid at which its epoch starts.
             let led = self.front.ensemble_status().filter(|_| status.mode == ServerRole::Leader);
             let begin = led.map_or(Zxid::ZERO, |ensemble_status| Zxid::new(ensemble_status.role().epoch, 0));
             status.zxid = store.tree.last_zxid().max(begin);
@@ -164,7 +167,7 @@ impl Source for WordSource<'_> {
             conf.server_id = ensemble_status.me.0;
             if let Some(quorum) = &mut conf.quorum {
                 quorum.participant = self.mode() != ServerRole::Observer;
-                // A server that is cut off does not print it.
+                // A read-only server has no quorum and does not print the membership.
                 quorum.membership =
                     Some(ensemble_status.membership()).filter(|_| self.mode() != ServerRole::ReadOnly);
             }
@@ -236,6 +239,7 @@ impl Source for WordSource<'_> {
     fn watches_by_session(&self, visit: VisitItem<'_>) {
         let Some(shared) = self.shared() else { return };
         let sessions = sessions_of(shared);
+        // Each connection is followed by its paths. Skip the paths of a connection that has no known session.
         let mut known = false;
         shared.watches_by_connection(&mut |entry| match entry {
             Listed::Conn(conn) => {

@@ -1,8 +1,6 @@
-//! Facts about this server that four-letter words print and that hardly change.
+//! Mostly static information about this server that four-letter words print.
 //!
-//! # Invariants
-//!
-//! * Sizes of directories are looked up when asked, never kept.
+//! Directory sizes are the exception: they are computed on every request and never cached.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -13,13 +11,13 @@ use crate::config::quorum::MemberKind;
 use crate::os::clock;
 use crate::types::Instant;
 
-/// Facts for `conf`, `dirs` and gauges.
+/// Information for `conf`, `dirs` and the gauges.
 pub struct Facts {
-    /// Where snapshots are (`version-2`), absolute.
+    /// Absolute path of the `version-2` directory that holds the snapshots.
     pub snapshots: PathBuf,
-    /// Where logs are (`version-2`), absolute.
+    /// Absolute path of the `version-2` directory that holds the transaction logs.
     pub logs: PathBuf,
-    /// When the server began to be.
+    /// When the server started.
     pub started: Instant,
     /// `jute.maxbuffer`.
     pub max_buffer: u64,
@@ -31,7 +29,7 @@ pub struct Facts {
     max_session_timeout: i32,
     backlog: i32,
     quorum: Option<QuorumConf>,
-    /// Are figures of the process exported (`metricsProvider.exportJvmInfo` of the Prometheus provider)?
+    /// Whether process metrics are exported (`metricsProvider.exportJvmInfo` of the Prometheus provider).
     pub exports_process: bool,
 }
 
@@ -44,7 +42,6 @@ fn or_minus_one(port: Option<u16>) -> i32 {
 }
 
 impl Facts {
-    /// Facts from the settings.
     pub fn new(settings: &Settings) -> Facts {
         let version =
             |dir: &Path| std::path::absolute(dir.join("version-2")).unwrap_or_else(|_| dir.to_owned());
@@ -66,28 +63,28 @@ impl Facts {
         }
     }
 
-    /// The ports that were bound, which differ from the configured where that is 0.
+    /// Records the ports that were actually bound. They differ from the settings if port 0 was configured.
     pub fn bound(&self, plain: Option<u16>, secure: Option<u16>) {
         self.client_port.store(or_minus_one(plain), Ordering::Relaxed);
         self.secure_client_port.store(or_minus_one(secure), Ordering::Relaxed);
     }
 
-    /// The most connections of an address, which a reload may change.
+    /// Records a new value of `maxClientCnxns` after a reload.
     pub fn limited(&self, max_client_cnxns: Option<u32>) {
         self.max_client_cnxns.store(signed(max_client_cnxns, 0), Ordering::Relaxed);
     }
 
-    /// A reconfiguration moved the plain client port.
+    /// Records that a reconfiguration has moved the plain client port.
     pub fn moved(&self, plain: u16) {
         self.client_port.store(i32::from(plain), Ordering::Relaxed);
     }
 
-    /// The plain client port, -1 without one.
+    /// Returns the plain client port, or -1 if there is none.
     pub fn client_port(&self) -> i32 {
         self.client_port.load(Ordering::Relaxed)
     }
 
-    /// What `conf` prints.
+    /// Returns the values that `conf` prints.
     pub fn conf(&self) -> ConfStatus {
         ConfStatus {
             client_port: self.client_port.load(Ordering::Relaxed),
@@ -105,13 +102,14 @@ impl Facts {
         }
     }
 
-    /// Bytes of both directories.
+    /// Returns the sizes of the snapshot and log directories in bytes.
     pub fn sizes(&self) -> DirSizes {
         DirSizes { data: size_of_dir(&self.snapshots), log: size_of_dir(&self.logs) }
     }
 }
 
-/// What `conf` adds on a member of an ensemble, but for what changes.
+/// Returns the additional values that `conf` prints on an ensemble member. The membership can change, so it
+/// is filled in for each request.
 fn quorum(settings: &Settings) -> Option<QuorumConf> {
     let quorum = &settings.quorum;
     let me = quorum.ensemble.members.get(&quorum.my_id?).filter(|_| quorum.is_distributed())?;
@@ -127,7 +125,8 @@ fn quorum(settings: &Settings) -> Option<QuorumConf> {
     })
 }
 
-/// Lengths of the files in a directory and one level below; what cannot be read counts nothing.
+/// Returns the total size of the files in `dir` and in its immediate subdirectories. Unreadable entries are
+/// skipped.
 fn size_of_dir(dir: &Path) -> u64 {
     let files = |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().flatten();
     let mut sum = 0;

@@ -13,8 +13,9 @@ use parking_lot::Mutex;
 
 use crate::server::runtime::{CoreMessage, Queue};
 
+/// A batch of messages that is being held back.
 struct Waiting {
-    /// The audit record that must be on disk first.
+    /// The sequence number of the audit record that must be on disk first.
     place: u64,
     messages: Vec<CoreMessage>,
     core: Arc<Queue<CoreMessage>>,
@@ -22,36 +23,41 @@ struct Waiting {
 
 #[derive(Default)]
 struct State {
-    /// All records up to this place are on disk.
+    /// All records up to this sequence number are on disk.
     safe: u64,
     waiting: VecDeque<Waiting>,
 }
 
+/// A queue in front of the core loop that releases messages once their audit records are on disk.
 #[derive(Default)]
 pub struct WriteGate(Mutex<State>);
 
 impl WriteGate {
-    /// Passes `messages` to `core` once the record at `place` is on disk; 0 if they have no record.
+    /// Passes `messages` to `core` once the record numbered `place` is on disk and all earlier messages have
+    /// been passed on. `place` is 0 if they need no record.
     pub fn submit(&self, place: u64, messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
         let mut state = self.0.lock();
         state.waiting.push_back(Waiting { place, messages, core: Arc::clone(core) });
         state.release();
     }
 
-    /// All records up to `place` are on disk.
+    /// Notes that all records up to `place` are on disk, and releases the messages that were waiting for
+    /// them.
     pub fn open_up_to(&self, place: u64) {
         let mut state = self.0.lock();
         state.safe = state.safe.max(place);
         state.release();
     }
 
-    /// The last record that a waiting write needs.
+    /// Returns the highest sequence number that a queued write is waiting for, or 0 if there is none.
     pub fn last_place(&self) -> u64 {
         self.0.lock().waiting.iter().map(|waiting| waiting.place).max().unwrap_or(0)
     }
 }
 
 impl State {
+    /// Passes on every batch at the front of the queue whose record is on disk. This happens under the gate's
+    /// lock, so concurrent callers cannot reorder the batches.
     fn release(&mut self) {
         while self.waiting.front().is_some_and(|first| first.place <= self.safe)
             && let Some(mut first) = self.waiting.pop_front()

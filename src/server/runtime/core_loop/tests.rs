@@ -1,4 +1,4 @@
-//! The loop with a state machine that notes what it is told.
+//! Tests of the core loop, using a state machine that records its calls.
 
 use std::path::Path;
 
@@ -20,13 +20,13 @@ use crate::tree::TreeConfig;
 use crate::types::{ConnId, ServerId, SessionId, Zxid};
 use crate::zab::Proposal;
 
-/// One that takes longer than the budget.
+/// A message with this number takes longer than a whole time slice to handle.
 const HEAVY: i64 = 0;
 
 struct Recorder {
     node: Node,
     seen: Arc<Mutex<Vec<String>>>,
-    /// Portions of work that are due.
+    /// Number of steps of timeout work that are still due.
     due: Arc<Mutex<usize>>,
 }
 
@@ -135,7 +135,7 @@ impl Rig {
         self.inbox.push(CoreMessage::Member(MemberInput::PeerLost(ServerId(number))));
     }
 
-    /// What one batch did, and whether the loop may sleep after it.
+    /// Runs one batch. Returns the recorded calls, and whether the loop may sleep afterwards.
     fn run_once(&mut self) -> (Vec<String>, bool) {
         self.core.run_once(Caller::CoreThread);
         let rests = self.core.deadline() > clock::mono();

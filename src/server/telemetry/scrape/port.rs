@@ -1,10 +1,7 @@
-//! The metrics listener: `metricsProvider.httpPort` and `httpsPort`.
+//! The HTTP and HTTPS listeners for Prometheus (`metricsProvider.httpPort` and `metricsProvider.httpsPort`).
 //!
-//! # Invariants
-//!
-//! * Nothing is behind it but the exposition: whatever else is asked for is not there, or not allowed.
-//! * Who reads it needs no identity, as with Java's provider; over TLS a certificate is demanded unless the keys
-//!   say otherwise.
+//! They serve `/metrics` and nothing else. As with ZooKeeper's Prometheus provider, the HTTP port requires no
+//! authentication. The HTTPS port requires a client certificate unless it is configured otherwise.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -31,25 +28,25 @@ use crate::server::clients::key_reload;
 use crate::server::failure::Failure;
 use crate::tls::{Role, ServerTls};
 
-/// The one page.
+/// The only path that is served.
 const PAGE: &str = "/metrics";
-/// The text format of Prometheus.
+/// The content type of the Prometheus text format.
 const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// What Java's servlet allows, but for TRACE, which its provider forbids.
+/// The methods that the Java servlet allows, except for TRACE, which ZooKeeper's provider forbids.
 const ALLOWED: &str = "GET, HEAD, POST, OPTIONS";
 
-/// Ports that are bound and not answered yet.
+/// Metrics ports that are bound but not yet served.
 pub struct MetricsPorts {
     listeners: Vec<HttpListener>,
     tls: Option<Arc<ServerTls>>,
 }
 
 impl MetricsPorts {
-    /// Binds what the settings ask for; nothing unless the Prometheus provider is chosen.
+    /// Binds the configured ports. Binds none unless the Prometheus provider is selected.
     ///
     /// # Errors
     ///
-    /// A port that cannot be bound, or keys that cannot be used, with the cure.
+    /// Fails if a port cannot be bound or the TLS stores cannot be used. The message includes the remedy.
     pub fn bind(settings: &Settings) -> Result<MetricsPorts, Failure> {
         let metrics = &settings.metrics;
         let mut ports = MetricsPorts { listeners: Vec::new(), tls: None };
@@ -69,11 +66,11 @@ impl MetricsPorts {
         Ok(ports)
     }
 
-    /// Answers scrapes from now on. Called within the runtime of connections.
+    /// Starts answering scrapes and returns the spawned tasks. Must be called within the tokio runtime.
     ///
     /// # Errors
     ///
-    /// The runtime does not take a socket.
+    /// Fails if a socket cannot be registered with the runtime.
     pub fn open(self, settings: &Settings, front: &Arc<Front>) -> Result<Vec<JoinHandle<()>>, Failure> {
         let mut tasks = Vec::new();
         if self.listeners.is_empty() {
@@ -83,7 +80,7 @@ impl MetricsPorts {
         for listener in self.listeners {
             let system = |e| Failure::new(ExitCode::Unexpected, format!("cannot serve metrics: {e}"));
             if let Ok(address) = listener.local_addr() {
-                info!(%address, "metrics are served");
+                info!(%address, "listening for metrics requests");
             }
             tasks.push(serve(listener, Arc::clone(&scraper) as Arc<dyn Site>).map_err(system)?);
         }
@@ -95,11 +92,11 @@ impl MetricsPorts {
     }
 }
 
-/// Keys and trust of the port with TLS, if there is one.
+/// Loads the key and trust stores of the HTTPS port, if one is configured.
 ///
 /// # Errors
 ///
-/// They cannot be used.
+/// Fails if the stores cannot be loaded or are invalid.
 pub fn keys(settings: &Settings) -> Result<Option<Arc<ServerTls>>, Failure> {
     let metrics = &settings.metrics;
     if !metrics.prometheus || metrics.https_port.is_none() {
@@ -126,7 +123,7 @@ fn cannot_listen(key: &str, e: &std::io::Error) -> Failure {
     Failure::new(ExitCode::Unexpected, text)
 }
 
-/// Ports that cannot be bound now, by their keys.
+/// Returns the metrics ports that cannot be bound at the moment, each with its configuration key.
 pub fn unavailable(settings: &Settings) -> impl Iterator<Item = (&'static str, Failure)> {
     let metrics = &settings.metrics;
     let ports = [
@@ -172,7 +169,7 @@ impl Site for Scraper {
     }
 }
 
-/// Does this `Accept-Encoding` take gzip?
+/// Returns whether this `Accept-Encoding` header allows gzip.
 fn takes_gzip(accepted: Option<&str>) -> bool {
     accepted.unwrap_or_default().split(',').any(|coding| {
         let mut parts = coding.split(';').map(str::trim);
