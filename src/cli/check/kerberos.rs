@@ -1,25 +1,25 @@
-//! What becomes of logins: notes of `oxkeeper check` about the users of each realm, and a warning about the other
-//! members.
+//! The Kerberos part of `oxkeeper check`.
 //!
-//! # Invariants
-//!
-//! * The server's own rules decide; this only asks them.
+//! It reports which id the users of each realm get in ACLs, and warns if the other members would reject this
+//! server's credentials. The answers come from the same code that the server uses to authenticate, so no rule
+//! is duplicated here.
 
 use crate::auth::names::NamePolicy;
 use crate::config::{Loaded, Place, Settings};
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::quorum;
 
-/// Realms that are told about.
+/// Maximum number of realms to report on.
 const MOST: usize = 32;
 
-/// Notes a line for each realm that krb5.conf, the rules and the list of allowed realms name.
+/// Adds a note for each realm that appears in `krb5.conf`, in the name mapping rules or in
+/// `kerberos.allowedRealms`.
 pub fn realms(loaded: &mut Loaded) {
     let Some(settings) = loaded.settings.as_ref().filter(|settings| accepts_kerberos(settings)) else {
         return;
     };
     let conf = Krb5Conf::of_process();
-    // What is wrong with the rules was said already.
+    // Invalid mapping rules have already been reported as an error.
     let Ok(names) = NamePolicy::new(&settings.auth, conf.default_realm()) else { return };
     let mut realms = conf.known_realms();
     for realm in names.mapped_realms() {
@@ -32,29 +32,30 @@ pub fn realms(loaded: &mut Loaded) {
         loaded.findings.note(&place, "", told(&names, realm), "");
     }
     if names.takes_other_realms() {
-        let what = "users of any other realm that the KDC trusts log in under their full principals";
-        loaded.findings.note(&place, "", what, "kerberos.allowedRealms keeps them out");
+        let what = "users of any other realm that the KDC trusts can authenticate, and their id is the full \
+             principal";
+        loaded.findings.note(&place, "", what, "set kerberos.allowedRealms to reject them");
     }
 }
 
-/// Warns if the other members refuse this one's login.
+/// Warns if members with the same configuration would reject this server's quorum authentication.
 pub fn members(loaded: &mut Loaded) {
     let Some(settings) = &loaded.settings else { return };
-    // What cannot be used at all is an error already.
+    // An unusable JAAS section, principal or keytab has already been reported as an error.
     let Ok(Some(doubt)) = quorum::doubt(settings) else { return };
     let file = settings.auth.login_config.as_deref().map(|file| file.display().to_string());
     loaded.findings.warn(&Place::whole(file.as_deref().unwrap_or("JAAS")), "", doubt, "");
 }
 
-/// One realm, by the example of one of its users.
+/// Describes how users of `realm` are treated, using the principal `alice@<realm>` as an example.
 fn told(names: &NamePolicy, realm: &str) -> String {
     match names.id_of(&format!("alice@{realm}")) {
-        Ok(id) => format!("users of {realm} log in: alice@{realm} is sasl:{id} in ACLs"),
+        Ok(id) => format!("users of {realm} can authenticate: alice@{realm} is sasl:{id} in ACLs"),
         Err(refusal) => format!("users of {realm} are refused: {}", refusal.detail),
     }
 }
 
-/// Whether clients can authenticate with Kerberos.
+/// Returns whether clients can authenticate with Kerberos.
 pub fn accepts_kerberos(settings: &Settings) -> bool {
     let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&settings.auth.sasl_serverconfig));
     settings.auth.kerberos_keytab.is_some() || section.is_some_and(|section| section.kerberos().is_some())

@@ -1,7 +1,7 @@
-//! Warnings of `oxkeeper check` about `limit.<name>.who` rules that no client can match.
+//! The part of `oxkeeper check` that warns about `limit.<name>.who` rules that no client can match.
 //!
-//! `security.auth_to_local` can map any principal to any short name, so a rule is reported only if the form of its id
-//! excludes every principal.
+//! `security.auth_to_local` can map any principal to any short name, so almost any id might belong to a real
+//! client. A rule is therefore reported only if the form of its id rules out every principal.
 
 use crate::auth::names::NamePolicy;
 use crate::config::fair_share::Subject;
@@ -11,7 +11,7 @@ use crate::kerberos::krb5_conf::Krb5Conf;
 
 use super::kerberos::accepts_kerberos;
 
-/// Why a rule matches nobody, and the remedy.
+/// The reason why a rule matches no client, and how to fix the rule.
 #[derive(Debug, PartialEq, Eq)]
 struct Mismatch {
     reason: String,
@@ -24,11 +24,11 @@ impl Mismatch {
     }
 }
 
-/// Adds a warning for each rule that limits nobody.
+/// Adds a warning for each rule that can never apply to a client.
 pub fn check(loaded: &mut Loaded) {
     let Some(settings) = &loaded.settings else { return };
     let conf = Krb5Conf::of_process();
-    // Rules that cannot be parsed are an error already.
+    // Invalid mapping rules have already been reported as an error.
     let Ok(names) = NamePolicy::new(&settings.auth, conf.default_realm()) else { return };
     for limit in &settings.fair_share {
         let found = match &limit.subject {
@@ -39,36 +39,39 @@ pub fn check(loaded: &mut Loaded) {
         };
         let Some(Mismatch { reason, remedy }) = found else { continue };
         let key = format!("limit.{}.who", limit.name);
+        // Search from the end, because the last occurrence of a key is the one in effect.
         let place = match loaded.keys.iter().rfind(|report| report.key.ends_with(&key)) {
             Some(report) => Place { source: report.source.clone(), line: report.line },
             None => Place::whole("limits"),
         };
-        loaded.findings.warn(&place, &key, format!("this limit applies to nobody: {reason}"), remedy);
+        loaded.findings.warn(&place, &key, format!("this limit does not apply to any client: {reason}"), remedy);
     }
 }
 
+/// Returns a mismatch if this configuration does not let any client authenticate with `scheme`.
 fn unavailable_scheme(settings: &Settings, scheme: &str) -> Option<Mismatch> {
     let has_tls = settings.client.secure_client_port.is_some() || settings.client.port_unification;
     match scheme {
         "sasl" if !accepts_kerberos(settings) && password_users(settings).is_empty() => Some(Mismatch::new(
-            "this server accepts no SASL authentication",
-            "set kerberos.keytab or a JAAS file, or limit addresses with ip:",
+            "this server does not accept SASL authentication",
+            "set kerberos.keytab, configure a JAAS file, or limit clients by address with the ip: scheme",
         )),
         "x509" if !has_tls || settings.tls.client.client_auth == ClientAuth::None => Some(Mismatch::new(
             "clients are not asked for certificates",
-            "use a TLS port with ssl.clientAuth=need or want, or limit another scheme",
+            "use a TLS port with ssl.clientAuth=need or want, or use another scheme in this limit",
         )),
         "digest" if !settings.auth.digest_enabled => {
-            Some(Mismatch::new("the scheme digest is disabled", "limit another scheme"))
+            Some(Mismatch::new("the digest scheme is disabled", "use another scheme in this limit"))
         }
         _ => None,
     }
 }
 
+/// Returns a mismatch if no client of `scheme` can have the id `id`.
 fn impossible_id(settings: &Settings, names: &NamePolicy, scheme: &str, id: &str) -> Option<Mismatch> {
     match scheme {
         "digest" if !id.contains(':') => {
-            Some(Mismatch::new("a digest id includes its hash", "write digest:user:hash, as in an ACL"))
+            Some(Mismatch::new("a digest id must include the password hash", "write digest:user:hash, as in an ACL"))
         }
         "sasl" => impossible_sasl_id(settings, names, id),
         _ => None,
@@ -84,12 +87,16 @@ fn impossible_sasl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Opti
         return None;
     }
     let realm = id.rsplit_once('@').map(|(_, realm)| realm);
+    // When short names are compared, the id matches regardless of how the principal's host and default realm
+    // are mapped.
     if auth.compare_short_name && (realm.is_none() || realm == names.default_realm()) {
         return None;
     }
     if !accepts_kerberos(settings) {
-        return Some(Mismatch::new("the JAAS file has no such user", "name one of its users"));
+        return Some(Mismatch::new("the JAAS file has no such user", "use one of the users in the JAAS file"));
     }
+    // Treat the id as a principal, adding a realm if it has none, and see which id the server would map it
+    // to.
     let principal = match realm {
         Some(_) => id.to_owned(),
         None => format!("{id}@{}", names.mapped_realms().first().map_or("REALM", String::as_str)),
@@ -98,20 +105,23 @@ fn impossible_sasl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Opti
         Ok(actual) => actual,
         Err(refusal) => {
             let reason = format!("{principal} cannot authenticate: {}", refusal.detail);
-            return Some(Mismatch::new(reason, "name a principal that can"));
+            return Some(Mismatch::new(reason, "use a principal that can authenticate"));
         }
     };
+    // A different result is not enough for a warning, because a mapping rule could produce this id from
+    // another principal. Warn only if the realm or host part also contradicts the
+    // `kerberos.remove*FromPrincipal` settings.
     let realm_differs = realm.is_some() == auth.kerberos_remove_realm_from_principal;
     let host_differs = id.contains('/') && auth.kerberos_remove_host_from_principal;
     (actual != id && (realm_differs || host_differs)).then(|| {
         Mismatch::new(
-            format!("no principal has the id {id}"),
+            format!("no principal is mapped to the id {id}"),
             format!("write sasl:{actual}; `oxkeeper doctor map PRINCIPAL` prints the id of any principal"),
         )
     })
 }
 
-/// The users that can authenticate with DIGEST-MD5.
+/// Returns the users that can authenticate with DIGEST-MD5.
 fn password_users(settings: &Settings) -> Vec<&str> {
     let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&settings.auth.sasl_serverconfig));
     let modules = section.into_iter().flat_map(|section| &section.modules);

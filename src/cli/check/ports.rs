@@ -1,9 +1,7 @@
-//! Ports that the start could not bind.
+//! The part of `oxkeeper check` that finds ports which the server would fail to bind.
 //!
-//! # Invariants
-//!
-//! * Ports that a running server has are no fault: a configuration is also checked while the server that it is for
-//!   runs, or the ZooKeeper that it replaces.
+//! Operators also check a configuration while its server is running, or while the ZooKeeper that it replaces
+//! is running. Ports are expected to be in use in those cases, so nothing is reported.
 
 use std::time::Duration;
 
@@ -12,10 +10,11 @@ use crate::config::report::{KeyReport, Verdict};
 use crate::config::{Loaded, Place, Settings};
 use crate::server::lifecycle::ports::{is_running, unavailable};
 
-/// How long whoever has the client port may take to say who it is.
+/// How long to wait for the process on the client port to answer `srvr`.
 const ANSWER: Duration = Duration::from_secs(2);
 
-/// Turns ports that another program has, or that this machine does not have, into errors.
+/// Reports an error for each port that another program is using, or whose address does not belong to this
+/// machine.
 pub fn check(loaded: &mut Loaded) {
     let Some(settings) = &loaded.settings else { return };
     let failures = unavailable(settings);
@@ -32,12 +31,14 @@ pub fn check(loaded: &mut Loaded) {
     }
 }
 
+/// Marks a configuration line as invalid and returns its location.
 fn blame(line: &mut KeyReport) -> Place {
     line.verdict = Verdict::Wrong { why: "see below".to_owned() };
     Place { source: line.source.clone(), line: line.line }
 }
 
-/// Does a ZooKeeper server answer on the client port, be it that it refuses the word?
+/// Returns whether a ZooKeeper server answers on the client port. A reply that `srvr` is not in the
+/// whitelist, or that the server is not serving requests, also counts.
 fn is_served(settings: &Settings) -> bool {
     let client = &settings.client;
     let host = client.client_port_address.as_deref().unwrap_or("127.0.0.1");
@@ -60,7 +61,7 @@ mod tests {
     use crate::storage::Dirs;
     use crate::storage::recover::lock_dirs;
 
-    /// What is found while `answer` is what a listener on the client port says.
+    /// Runs the check while a listener holds the client port and replies with `answer`.
     fn checked(answer: &'static [u8]) -> Loaded {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();

@@ -1,8 +1,8 @@
-//! Where the members of an ensemble accept clients.
+//! Derives the client addresses of an ensemble's members from a configuration.
 //!
-//! A server line may name a member's plain client port, but never its TLS port. A member without a port in its line is
-//! assumed to use the same port as the local one. Members that share a host cannot do that, and their ports are never
-//! guessed.
+//! A server line can include the member's plaintext client port, but never its TLS port. If a member's port
+//! is unknown, it is assumed to be the same as the local member's. That cannot be true of members that share
+//! a host, so their ports are never guessed.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use crate::client::HostPort;
 use crate::config::Settings;
 use crate::config::quorum::{Ensemble, Member};
 
-/// How a client port is reached.
+/// Whether a connection to a client port uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transport {
     Plain,
@@ -19,7 +19,8 @@ pub enum Transport {
 }
 
 impl Transport {
-    /// TLS if the configuration has no plain port, or if all of `servers` are named with its secure port.
+    /// Chooses TLS if the configuration has only a secure port, or if every address in `servers` uses the
+    /// secure port.
     pub(super) fn of(settings: &Settings, servers: &[HostPort]) -> Transport {
         let Some(secure) = settings.client.secure_client_port else { return Transport::Plain };
         let names_secure_port = !servers.is_empty() && servers.iter().all(|server| server.port == secure);
@@ -30,7 +31,7 @@ impl Transport {
         }
     }
 
-    /// The local member's port for this transport, and the address to which it is bound.
+    /// Returns the local member's port for this transport and its bind address, if one is configured.
     fn listener(self, settings: &Settings) -> Option<(u16, Option<&str>)> {
         let client = &settings.client;
         let plain = client.client_port.map(|port| (port, client.client_port_address.as_deref()));
@@ -51,20 +52,23 @@ fn host_of(member: &Member) -> Option<&str> {
     member.addresses.first().map(|address| address.host.as_str())
 }
 
-/// The address of the local member.
+/// Returns the client address of the local member.
 fn own(settings: &Settings, transport: Transport) -> Option<HostPort> {
     let (port, bound) = transport.listener(settings)?;
     let bound = bound.filter(|host| !is_wildcard(host));
     let line = settings.quorum.my_id.and_then(|id| settings.quorum.ensemble.members.get(&id));
     let name = line.and_then(host_of);
-    // A certificate is issued for the host's name, and rarely for the address to which the port is bound.
+    // With TLS, prefer the host name from the server line. Certificates are usually issued for the host name,
+    // and rarely for the IP address that the port is bound to.
     let is_external = |host: &str| host.parse::<IpAddr>().is_ok_and(|address| !address.is_loopback());
     let prefers_name = transport == Transport::Tls && bound.is_some_and(is_external);
     let host = if prefers_name { name.or(bound) } else { bound.or(name) };
     Some(HostPort { host: host.unwrap_or("localhost").to_owned(), port })
 }
 
-/// The client addresses of those members of `ensemble` for which one is known. `usual_port` takes the place of the
+/// Returns the client address of each member of `ensemble` whose address can be determined.
+///
+/// `usual_port` is the port to assume for members whose server line does not give one. It defaults to the
 /// local member's port.
 pub fn member_addresses(
     ensemble: &Ensemble,
@@ -88,7 +92,8 @@ pub fn member_addresses(
             return Some(HostPort { host: host.to_owned(), port: client.port });
         }
         let is_shared = ensemble.members.values().filter(|other| host_of(other) == Some(host)).count() > 1;
-        // Every loopback address leads to the local member if that listens on all addresses.
+        // If the local member listens on all addresses, any loopback address with the same port reaches the
+        // local member instead of the one that was meant.
         let is_local =
             listens_everywhere && host.parse().map_or(host == "localhost", |ip: IpAddr| ip.is_loopback());
         usual_port.filter(|_| !is_shared && !is_local).map(|port| HostPort { host: host.to_owned(), port })
@@ -96,7 +101,7 @@ pub fn member_addresses(
     ensemble.members.iter().filter_map(|(id, member)| Some((*id, address_of(*id, member)?))).collect()
 }
 
-/// The local member, followed by the other members whose addresses are known.
+/// Returns the address of the local member, followed by the known addresses of the other members.
 pub(super) fn all(settings: &Settings, transport: Transport) -> Vec<HostPort> {
     let own = own(settings, transport);
     let members = member_addresses(&settings.quorum.ensemble, Some(settings), transport, None);
@@ -104,7 +109,7 @@ pub(super) fn all(settings: &Settings, transport: Transport) -> Vec<HostPort> {
     own.clone().into_iter().chain(others).collect()
 }
 
-/// The member of `ensemble` that accepts clients at `address`, if the server lines leave no doubt.
+/// Returns the id of the member that accepts clients at `address`, if the server lines identify one.
 pub fn identify(ensemble: &Ensemble, address: &HostPort) -> Option<u64> {
     let is_host = |host: &str| host.eq_ignore_ascii_case(&address.host);
     let on_host: Vec<(&u64, &Member)> = ensemble
@@ -118,6 +123,7 @@ pub fn identify(ensemble: &Ensemble, address: &HostPort) -> Option<u64> {
     if let [(id, _)] = on_host.as_slice() {
         return Some(**id);
     }
+    // If several members share the host, only a client port in the server line can distinguish them.
     let has_port = |member: &Member| member.client.as_ref().is_some_and(|client| client.port == address.port);
     on_host.into_iter().find(|(_, member)| has_port(member)).map(|(id, _)| *id)
 }

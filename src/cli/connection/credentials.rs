@@ -1,4 +1,8 @@
-//! The credentials of a command: those that the user gave, or those that a member's configuration leads to.
+//! Chooses the SASL credentials for a command.
+//!
+//! Credentials given by the user always take precedence. If there are none and the member's configuration
+//! requires SASL, the command uses the `Client` section of the server's JAAS file. Failing that, it uses the
+//! server's keytab, or the user's own tickets if the keytab is not readable.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +16,7 @@ const JAAS_FILE: &str = "java.security.auth.login.config";
 const SERVICE: &str = "zookeeper.sasl.client.username";
 const SERVER_PRINCIPAL: &str = "zookeeper.server.principal";
 
-/// The SASL authentication of a session; `None` for an anonymous one.
+/// Returns the SASL credentials for a session, or `None` if the session should not use SASL.
 pub(super) fn outward(
     given: &LoginOptions,
     settings: Option<&Settings>,
@@ -21,6 +25,8 @@ pub(super) fn outward(
     let Some(settings) = settings else { return given.outward(&read) };
     let mut login = given.clone();
     let identity = ServerIdentity::of(settings);
+    // The server's service name need not be `zookeeper`, and the client must request a ticket for the right
+    // one.
     if let Some(identity) = &identity {
         set_default(&mut login, SERVICE, identity.service());
     }
@@ -49,10 +55,10 @@ fn requires_sasl(settings: &Settings) -> bool {
         || (auth.enforce_auth_enabled && auth.enforce_auth_schemes.iter().any(|scheme| scheme == "sasl"))
 }
 
-/// The Kerberos identity with which a server accepts clients.
+/// The keytab and principal that a server uses to authenticate clients.
 struct ServerIdentity {
     keytab: PathBuf,
-    /// A full principal, or only its first component.
+    /// Either a full principal or only its first component, the service name.
     principal: String,
 }
 
@@ -72,19 +78,23 @@ impl ServerIdentity {
         self.principal.split(['/', '@']).next().unwrap_or_default()
     }
 
-    /// The full principal; `None` if this user cannot read a key for it.
+    /// Looks up the full principal in the keytab. Returns `None` if the current user cannot read the keytab
+    /// or it has no matching key.
     fn readable_principal(&self) -> Option<String> {
         let keytab = keytab::read(&self.keytab).ok()?;
         let entry = keytab.named(&self.principal).or_else(|| keytab.of_service(self.service()).next())?;
         Some(entry.principal())
     }
 
-    /// Makes `login` authenticate as the server, or with the user's own tickets if the keytab is not readable.
+    /// Configures `login` to authenticate as the server, or with the user's own tickets if the keytab is not
+    /// readable.
     fn lend(&self, login: &mut LoginOptions, settings: &Settings) {
         let Some(principal) = self.readable_principal() else {
             login.kerberos = true;
             return;
         };
+        // By default the client derives the server principal from each host name, which is wrong if all
+        // members share one principal.
         if is_shared(&principal, settings) {
             set_default(login, SERVER_PRINCIPAL, &principal);
         }
@@ -93,7 +103,8 @@ impl ServerIdentity {
     }
 }
 
-/// Whether `principal` is not named after a member's host. All members then have the same one, as on MRS.
+/// Returns whether all members appear to share `principal`, as they do on Huawei MRS. This is assumed if the
+/// principal is not named after any member's host.
 pub(super) fn is_shared(principal: &str, settings: &Settings) -> bool {
     let name = principal.split('@').next().unwrap_or_default();
     let Some((_, instance)) = name.split_once('/') else { return true };

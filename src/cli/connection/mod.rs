@@ -1,12 +1,16 @@
-//! The connection options of every command that talks to a server's client port.
+//! The connection options shared by all commands that connect to a server's client port.
 //!
-//! Addresses, TLS and credentials each come from the first of these that names them: the options, the `-D` properties
-//! of Java's client, and the `zoo.cfg` of a member.
+//! Addresses, TLS settings and credentials are each taken from the first source that provides them:
+//!
+//! 1. the command-line options,
+//! 2. the `-D` properties of the Java client,
+//! 3. a member's `zoo.cfg`.
 //!
 //! # Invariants
 //!
-//! * A request for TLS yields TLS or an error, never a plain connection.
-//! * The server's own keytab is used only if its configuration requires SASL and no other credentials are given.
+//! * If TLS is requested, the result is a TLS connection or an error, never a plaintext connection.
+//! * The server's own keytab is used only if its configuration requires SASL and no other credentials are
+//!   given.
 
 mod addresses;
 mod credentials;
@@ -34,61 +38,63 @@ pub use tls::TlsArgs;
 /// The heading of these options in `--help`.
 pub const HEADING: &str = "Connection options";
 
-/// Longest wait for a session.
+/// How long to wait for a session to be established.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Which servers to connect to, and how.
+/// Options that select the servers and how to connect to them.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ConnectionArgs {
-    /// Servers, separated by commas [default: those of --config, or localhost:2181]
+    /// Comma-separated server addresses [default: the members in --config, or localhost:2181]
     #[arg(long, value_name = "HOST:PORT", help_heading = HEADING)]
     pub server: Option<String>,
     #[command(flatten)]
     tls: TlsArgs,
-    /// Authenticate with the tickets of kinit
+    /// Authenticate with the Kerberos tickets obtained by kinit
     #[arg(long, help_heading = HEADING)]
     kerberos: bool,
-    /// Authenticate with this keytab; needs --principal
+    /// Authenticate with this keytab; requires --principal
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     keytab: Option<PathBuf>,
-    /// Authenticate with the tickets of this cache
+    /// Authenticate with the tickets in this Kerberos credential cache
     #[arg(long, value_name = "CACHE", help_heading = HEADING)]
     ccache: Option<String>,
-    /// Authenticate as this principal
+    /// Authenticate as this Kerberos principal
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     principal: Option<String>,
-    /// The servers' principal [default: zookeeper/<host>]
+    /// Kerberos principal of the servers [default: zookeeper/HOST]
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     server_principal: Option<String>,
-    /// Authenticate with DIGEST-MD5 as this user; needs --password-file
+    /// Authenticate with DIGEST-MD5 as this user; requires --password-file
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     user: Option<String>,
-    /// File with the password of --user
+    /// File that contains the password for --user
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     password_file: Option<PathBuf>,
-    /// File with an identity for addauth, such as digest:user:password
+    /// File that contains credentials for addauth, such as digest:user:password
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     auth_file: Option<PathBuf>,
 }
 
 impl ConnectionArgs {
-    /// The connection that these options, `properties` (`NAME=VALUE`) and the `zoo.cfg` at `config` describe. Call it
-    /// before the first thread is started: see [`Connection::load`].
+    /// Combines these options with `properties` (each `NAME=VALUE`) and the `zoo.cfg` at `config`.
+    ///
+    /// This must be called before the process starts any thread; see [`ConnectionConfig::load`].
     ///
     /// # Errors
     ///
-    /// Those of [`Connection::load`].
+    /// Fails in the same cases as [`ConnectionConfig::load`].
     pub fn resolve(&self, config: Option<&Path>, properties: &[String]) -> Result<Connection, ClientError> {
         self.with_settings(None, properties).load(config)
     }
 
-    /// Whether the options ask for TLS.
+    /// Returns whether the options explicitly request TLS.
     pub fn requests_tls(&self) -> bool {
         self.tls.requested() == Some(true)
     }
 
-    /// Like [`ConnectionArgs::resolve`], for a command that has loaded the configuration and chosen `krb5.conf` itself.
+    /// Like [`ConnectionArgs::resolve`], but for a command that has already loaded the configuration and
+    /// selected `krb5.conf`.
     pub fn with_settings(&self, settings: Option<Settings>, properties: &[String]) -> Connection {
         let login = LoginOptions {
             kerberos: self.kerberos,
@@ -110,7 +116,7 @@ impl ConnectionArgs {
     }
 }
 
-/// Everything that is needed to reach the servers.
+/// The addresses, TLS settings and credentials needed to connect to the servers.
 #[derive(Debug, Clone)]
 pub struct Connection {
     server: Option<String>,
@@ -121,7 +127,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// A connection without a `zoo.cfg`, for a command that parses its own arguments.
+    /// Creates a configuration without a `zoo.cfg`, for a command that parses its own arguments.
     pub fn new(
         server: Option<String>,
         tls: TlsArgs,
@@ -131,12 +137,15 @@ impl Connection {
         Connection { server, tls, login, auth_file, settings: None }
     }
 
-    /// Adds the `zoo.cfg` at `config`, and selects the `krb5.conf` that it or a property names. The Kerberos library
-    /// takes that file from the environment, which can be changed only while the process has a single thread.
+    /// Loads the `zoo.cfg` at `config`, and selects the `krb5.conf` given by the property
+    /// `java.security.krb5.conf` or else by that `zoo.cfg`.
+    ///
+    /// The Kerberos library takes the path of `krb5.conf` from an environment variable. The environment can
+    /// be changed safely only while the process has a single thread, so call this before starting any.
     ///
     /// # Errors
     ///
-    /// The configuration has an error, or `krb5.conf` cannot be selected.
+    /// Fails if the configuration is invalid or `krb5.conf` cannot be selected.
     pub fn load(mut self, config: Option<&Path>) -> Result<Connection, ClientError> {
         self.settings = config.map(read_settings).transpose()?;
         let configured = self.settings.as_ref().and_then(|settings| settings.auth.krb5_conf.as_deref());
@@ -146,21 +155,22 @@ impl Connection {
         Ok(self)
     }
 
-    /// The settings of the member whose `zoo.cfg` was given.
+    /// Returns the settings from the member's `zoo.cfg`, if one was given.
     pub fn settings(&self) -> Option<&Settings> {
         self.settings.as_ref()
     }
 
-    /// The servers of `--server`; empty without that option.
+    /// Returns the servers listed in `--server`, or an empty list if the option was not given.
     ///
     /// # Errors
     ///
-    /// The option is not a connect string.
+    /// Fails if the value is not a valid connect string.
     pub fn named_servers(&self) -> Result<Vec<HostPort>, ClientError> {
         self.server.as_deref().map_or(Ok(Vec::new()), |text| Ok(ConnectString::parse(text)?.servers))
     }
 
-    /// The connect string: that of `--server`, or the members of the configuration with the local one first.
+    /// Returns the connect string. This is the value of `--server` if given, otherwise the configured members
+    /// with the local one first, otherwise `localhost` on the default port.
     pub fn connect_string(&self) -> String {
         if let Some(server) = &self.server {
             return server.clone();
@@ -173,7 +183,7 @@ impl Connection {
         }
     }
 
-    /// How `servers` are reached. With an empty list, how the members of the configuration are reached.
+    /// Returns the transport to use for `servers`, or for the configured members if `servers` is empty.
     pub fn transport(&self, servers: &[HostPort]) -> Transport {
         let property = self.login.property(SECURE).map(|value| value.trim().eq_ignore_ascii_case("true"));
         match (self.tls.requested().or(property), &self.settings) {
@@ -183,11 +193,11 @@ impl Connection {
         }
     }
 
-    /// Opens connections over `transport`.
+    /// Returns a connector that opens connections over `transport`.
     ///
     /// # Errors
     ///
-    /// A key store or trust store cannot be used.
+    /// Fails if a key store or trust store cannot be used.
     pub fn connector(&self, transport: Transport) -> Result<Arc<dyn Connector>, ClientError> {
         match transport {
             Transport::Plain => Ok(Arc::new(Tcp)),
@@ -198,49 +208,50 @@ impl Connection {
         }
     }
 
-    /// The settings of a session with the servers of a connect string.
+    /// Returns the client configuration for a session with `servers`, which is a connect string.
     ///
     /// # Errors
     ///
-    /// The connect string, the TLS files or the credentials cannot be used.
+    /// Fails if the connect string, the TLS files or the credentials cannot be used.
     pub fn client_config(&self, servers: &str) -> Result<ClientConfig, ClientError> {
         let mut config = ClientConfig::new(servers)?.timeout(SESSION_TIMEOUT);
         config.connector = self.connector(self.transport(&config.servers.servers))?;
-        // The local member comes first in a list from the configuration, and is the most likely to be reachable.
+        // Do not shuffle a list that comes from `zoo.cfg`: it starts with the local member, which is the most
+        // likely to be reachable.
         config.shuffle = self.server.is_some() || self.settings.is_none();
         let outward = credentials::outward(&self.login, self.settings.as_ref())?;
         config.sasl = outward.map(|outward| Arc::new(OutwardSasl::new(outward)) as Arc<_>);
         Ok(config)
     }
 
-    /// The scheme and the secret of `--auth-file`.
+    /// Reads the scheme and the secret from `--auth-file`. Returns `None` if the option was not given.
     ///
     /// # Errors
     ///
-    /// The file cannot be read, or has another form.
+    /// Fails if the file cannot be read or is not of the form `scheme:secret`.
     pub fn identity(&self) -> Result<Option<(String, Secret)>, ClientError> {
         let Some(file) = &self.auth_file else { return Ok(None) };
         let wrong = |what: &dyn std::fmt::Display| ClientError::Config(format!("{}: {what}", file.display()));
         let text = Secret::new(std::fs::read_to_string(file).map_err(|error| wrong(&error))?);
         let (scheme, auth) =
-            text.reveal().trim_end().split_once(':').ok_or_else(|| wrong(&"not of the form scheme:text"))?;
+            text.reveal().trim_end().split_once(':').ok_or_else(|| wrong(&"expected the form scheme:credentials, such as digest:user:password"))?;
         Ok(Some((scheme.to_owned(), Secret::new(auth))))
     }
 
-    /// Opens an authenticated session with the servers of a connect string.
+    /// Opens and authenticates a session with `servers`, which is a connect string.
     ///
     /// # Errors
     ///
-    /// No server accepts the session in time, or the authentication fails.
+    /// Fails if no server accepts the session in time, or if authentication fails.
     pub fn open(&self, servers: &str) -> Result<Blocking, ClientError> {
         self.open_within(servers, CONNECT_TIMEOUT)
     }
 
-    /// Like [`Connection::open`], with another limit on the wait.
+    /// Like [`ConnectionConfig::open`], but waits at most `timeout` for the session.
     ///
     /// # Errors
     ///
-    /// Those of [`Connection::open`].
+    /// Fails in the same cases as [`ConnectionConfig::open`].
     pub fn open_within(&self, servers: &str, timeout: Duration) -> Result<Blocking, ClientError> {
         let identity = self.identity()?;
         let (session, _events) = Blocking::start(self.client_config(servers)?)?;
@@ -252,25 +263,27 @@ impl Connection {
     }
 }
 
-/// A connect string.
+/// Formats `servers` as a connect string.
 pub fn join(servers: &[HostPort]) -> String {
     servers.iter().map(HostPort::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// Loads a member's `zoo.cfg` on behalf of a client.
+/// Loads a member's `zoo.cfg` for use by a client command.
 ///
 /// # Errors
 ///
-/// The first error of the configuration.
+/// Returns the first error in the configuration.
 pub fn read_settings(path: &Path) -> Result<Settings, ClientError> {
     let mut request = ConfigArgs { config: vec![path.into()], property: Vec::new() }.request();
-    // In a client's environment this variable holds the client's JAAS file, which would hide that of the server.
+    // In a client's environment, `JVMFLAGS` points to the client's JAAS file, which would override the
+    // server's.
     request.environment.remove("JVMFLAGS");
     let loaded = load(&request, &OnDisk);
     let first_error = loaded.findings.errors().next().map(ToString::to_string).unwrap_or_default();
     loaded.settings.ok_or_else(|| {
         ClientError::Config(format!(
-            "{first_error}; run this command as the service's user, or see oxkeeper check {}",
+            "{first_error}; run this command as the user that the server runs as, or get details with \
+             oxkeeper check {}",
             path.display()
         ))
     })

@@ -1,10 +1,13 @@
-//! Asks running servers about themselves. Only `srvr` is required, which ZooKeeper and Oxkeeper always answer; `conf`
-//! and `mntr` add detail where the whitelist has them.
+//! Queries the state of running servers with four-letter words.
+//!
+//! Only `srvr` is required, because ZooKeeper and Oxkeeper always allow it. `conf` and `mntr` add detail if
+//! they are in the server's whitelist.
 //!
 //! # Invariants
 //!
-//! * All servers are asked at once, so the time taken does not grow with the number of silent ones.
-//! * Text from a server is escaped and shortened.
+//! * All servers are queried in parallel, so the total time does not grow with the number of unresponsive
+//!   servers.
+//! * Text received from a server is escaped and truncated.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,12 +24,12 @@ use crate::config::{Findings, Place};
 use crate::error::Code;
 use crate::types::Zxid;
 
-/// Why a server reports no role.
+/// The reason why a server did not report its role.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Trouble {
     #[error("does not answer: {0}")]
     Unreachable(String),
-    #[error("runs and does not serve")]
+    #[error("is running but not serving requests")]
     NotServing,
 }
 
@@ -36,51 +39,53 @@ impl Serialize for Trouble {
     }
 }
 
-/// The answers of one server.
+/// One server's replies to the four-letter words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Probe {
-    /// The address that was asked.
+    /// The address that was queried.
     pub server: String,
-    /// The lines of `srvr` by name; empty if the server does not serve.
+    /// The fields of the `srvr` reply by name. Empty if the server is not serving requests.
     pub srvr: BTreeMap<String, String>,
-    /// The lines of `conf`; empty if the word is not allowed.
+    /// The fields of the `conf` reply. Empty if the command is not in the whitelist.
     pub conf: BTreeMap<String, String>,
-    /// The lines of `mntr`; empty if the word is not allowed.
+    /// The fields of the `mntr` reply. Empty if the command is not in the whitelist.
     pub mntr: BTreeMap<String, String>,
+    /// Set if the server is unreachable or is not serving requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trouble: Option<Trouble>,
 }
 
 impl Probe {
-    /// The `Mode` of `srvr`; empty if the server does not serve.
+    /// Returns the `Mode` field of `srvr`, or an empty string if the server is not serving requests.
     pub fn mode(&self) -> &str {
         self.srvr.get("Mode").map_or("", String::as_str)
     }
 
-    /// The last transaction that the server has applied.
+    /// Returns the zxid of the last transaction that the server has applied.
     pub fn zxid(&self) -> Option<Zxid> {
         let digits = self.srvr.get("Zxid")?.strip_prefix("0x")?;
         i64::from_str_radix(digits, 16).ok().map(Zxid)
     }
 
-    /// The server's id according to `conf`.
+    /// Returns the server id reported by `conf`.
     pub fn server_id(&self) -> Option<u64> {
         self.conf.get("serverId")?.parse().ok()
     }
 
-    /// A metric of `mntr`, named without the prefix `zk_`. With the Prometheus provider all values have a fraction.
+    /// Returns a `mntr` metric, given its name without the `zk_` prefix. Any fractional part is dropped,
+    /// because with the Prometheus provider even integer values are printed with one.
     pub fn metric(&self, name: &str) -> Option<u64> {
         self.mntr.get(&format!("zk_{name}"))?.split('.').next()?.parse().ok()
     }
 
-    /// The members according to `conf`.
+    /// Returns the member list reported by `conf`.
     pub fn membership(&self) -> Option<Ensemble> {
         let entries = self.conf.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         read_ensemble(entries).ok().filter(|ensemble| !ensemble.members.is_empty())
     }
 }
 
-/// Sends four-letter words.
+/// Sends four-letter words to several servers in parallel.
 #[derive(Clone)]
 pub struct Prober {
     connector: Arc<dyn Connector>,
@@ -88,18 +93,18 @@ pub struct Prober {
 }
 
 impl Prober {
-    /// `timeout` is the time that a server has for one word.
+    /// Creates a prober that gives each server `timeout` to answer one four-letter word.
     pub fn new(connector: Arc<dyn Connector>, timeout: Duration) -> Prober {
         Prober { connector, timeout }
     }
 
-    /// Asks each server `srvr`. The results are in the order of `servers`.
+    /// Sends `srvr` to each server. The results are in the same order as `servers`.
     pub fn roles(&self, servers: &[HostPort]) -> Vec<Probe> {
         let answers = self.ask_all(servers, "srvr");
         servers.iter().zip(answers).map(|(server, answer)| of_srvr(server, answer)).collect()
     }
 
-    /// Like [`Prober::roles`], and asks the servers that answer for `conf` and `mntr` as well.
+    /// Like [`Prober::roles`], but also sends `conf` and `mntr` to the servers that are reachable.
     pub fn details(&self, servers: &[HostPort]) -> Vec<Probe> {
         let mut probes = self.roles(servers);
         let (running, addresses): (Vec<&mut Probe>, Vec<HostPort>) = probes
@@ -109,13 +114,16 @@ impl Prober {
             .unzip();
         let answers = self.ask_all(&addresses, "conf").into_iter().zip(self.ask_all(&addresses, "mntr"));
         for (probe, (conf, mntr)) in running.into_iter().zip(answers) {
-            // A word that is not in the whitelist is answered with a sentence, which yields no pairs.
+            // If a command is not in the whitelist, the server replies with a plain sentence, which parses as
+            // an empty map.
             probe.conf = pairs(&conf.unwrap_or_default(), "=");
             probe.mntr = pairs(&mntr.unwrap_or_default(), "\t");
         }
         probes
     }
 
+    /// Sends `word` to all servers in parallel. A server that has not replied by the deadline gets a
+    /// `TimedOut` error.
     fn ask_all(&self, servers: &[HostPort], word: &'static str) -> Vec<io::Result<String>> {
         let mut answers: Vec<io::Result<String>> =
             servers.iter().map(|_| Err(io::ErrorKind::TimedOut.into())).collect();
@@ -123,7 +131,8 @@ impl Prober {
         for (index, server) in servers.iter().cloned().enumerate() {
             let prober = self.clone();
             let sender = sender.clone();
-            // The thread is not joined, because a name lookup cannot be interrupted at the deadline.
+            // The thread is not joined, because it may be blocked in a DNS lookup that cannot be interrupted
+            // at the deadline.
             let spawned = thread::Builder::new().name("probe".to_owned()).spawn(move || {
                 let answer = four_letter_word_by(&*prober.connector, &server, word, prober.timeout);
                 let _ = sender.send((index, answer));
@@ -132,6 +141,7 @@ impl Prober {
                 answers[index] = Err(error);
             }
         }
+        // Drop the last local sender, so that the loop below ends as soon as all threads have finished.
         drop(sender);
         let deadline = Instant::now() + self.timeout;
         while let Ok((index, answer)) =
@@ -158,11 +168,12 @@ fn of_srvr(server: &HostPort, answer: io::Result<String>) -> Probe {
     probe
 }
 
-/// The members according to the znode `/zookeeper/config`; `None` before ZooKeeper 3.5, which has no such znode.
+/// Reads the member list from the znode `/zookeeper/config`. Returns `None` if the znode does not exist,
+/// which is the case before ZooKeeper 3.5.
 ///
 /// # Errors
 ///
-/// Why the znode cannot be read.
+/// Returns a message that says why the znode could not be read or parsed.
 pub fn read_members(connection: &Connection, servers: &str) -> Result<Option<Ensemble>, String> {
     let read = || -> Result<Vec<u8>, ClientError> {
         let session = connection.open(servers)?;
@@ -173,21 +184,21 @@ pub fn read_members(connection: &Connection, servers: &str) -> Result<Option<Ens
     match read() {
         Ok(bytes) => parse_members(&String::from_utf8_lossy(&bytes)).map(Some),
         Err(ClientError::Refused { code: Code::NoNode, .. }) => Ok(None),
-        Err(error) => Err(format!("the configuration node cannot be read: {error}")),
+        Err(error) => Err(format!("cannot read /zookeeper/config: {error}")),
     }
 }
 
-/// The members in the text of `/zookeeper/config`.
+/// Parses the member list from the contents of `/zookeeper/config`.
 ///
 /// # Errors
 ///
-/// The first line that is not valid.
+/// Returns a message about the first invalid line.
 pub fn parse_members(text: &str) -> Result<Ensemble, String> {
     read_ensemble(text.lines().filter_map(|line| line.split_once('=')))
 }
 
 fn read_ensemble<'a>(entries: impl Iterator<Item = (&'a str, &'a str)>) -> Result<Ensemble, String> {
-    let place = Place::whole("the configuration node");
+    let place = Place::whole("znode /zookeeper/config");
     let entries: Vec<(&str, &str)> = entries.collect();
     let mut findings = Findings::default();
     let ensemble =

@@ -1,4 +1,4 @@
-//! How options, properties and `zoo.cfg` combine into a connection.
+//! Tests for how options, properties and `zoo.cfg` are combined into a connection configuration.
 
 use std::net::TcpListener;
 

@@ -1,4 +1,4 @@
-//! The TLS options of a client, and the stores that it uses.
+//! The TLS options of client commands, and the choice of key store and trust store.
 
 use std::path::PathBuf;
 
@@ -9,33 +9,33 @@ use crate::client::{ClientError, LoginOptions};
 use crate::config::Settings;
 use crate::config::settings::{ClientAuth, Store, TlsSide};
 
-/// Whether to use TLS, and with which files.
+/// Options that enable TLS and select its files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct TlsArgs {
-    /// Use TLS [default: if --config has no clientPort, or its secureClientPort is named]
+    /// Use TLS [default: on if --config has no clientPort, or if connecting to its secureClientPort]
     #[arg(long, help_heading = HEADING)]
     tls: bool,
-    /// Do not use TLS, whatever --config says
+    /// Do not use TLS, regardless of --config
     #[arg(long, conflicts_with_all = ["tls", "tls_ca", "tls_cert"], help_heading = HEADING)]
     no_tls: bool,
-    /// Trust the authorities in this file (PEM, PKCS12 or JKS); implies --tls
+    /// Trust the CA certificates in this file (PEM, PKCS12 or JKS); implies --tls
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     tls_ca: Option<PathBuf>,
-    /// Present the certificate and key in this file; implies --tls
+    /// Present the client certificate and key in this file; implies --tls
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     tls_cert: Option<PathBuf>,
-    /// File with the password of --tls-ca and --tls-cert
+    /// File that contains the password for --tls-ca and --tls-cert
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     tls_password_file: Option<PathBuf>,
 }
 
 impl TlsArgs {
-    /// The options without a value, for a command that parses its own arguments.
+    /// The options that take no value, for commands that parse their own arguments.
     pub const SWITCHES: [&str; 2] = ["--tls", "--no-tls"];
-    /// The options that take a file.
+    /// The options that take a file name.
     pub const FILES: [&str; 3] = ["--tls-ca", "--tls-cert", "--tls-password-file"];
 
-    /// Applies one of [`TlsArgs::SWITCHES`], or one of [`TlsArgs::FILES`] with its `value`.
+    /// Applies an option from [`TlsArgs::SWITCHES`] or [`TlsArgs::FILES`]. `value` is ignored for a switch.
     pub fn set(&mut self, option: &str, value: &str) {
         match option {
             "--tls" => self.tls = true,
@@ -47,13 +47,17 @@ impl TlsArgs {
         }
     }
 
-    /// Whether the options ask for TLS or rule it out; `None` if they leave it open.
+    /// Returns `Some(true)` if the options request TLS, `Some(false)` if they disable it, and `None` if they
+    /// do neither.
     pub(super) fn requested(&self) -> Option<bool> {
         let is_requested = self.tls || self.tls_ca.is_some() || self.tls_cert.is_some();
         (is_requested || self.no_tls).then_some(is_requested)
     }
 
-    /// The client's TLS settings. Any `zookeeper.ssl.*` property replaces the settings of `zoo.cfg` as a whole.
+    /// Returns the client's TLS settings.
+    ///
+    /// If any `zookeeper.ssl.*` property is set, the TLS settings in `zoo.cfg` are ignored entirely. In
+    /// either case, `--tls-ca` and `--tls-cert` override the corresponding store.
     pub(super) fn side(
         &self,
         login: &LoginOptions,
@@ -73,8 +77,8 @@ impl TlsArgs {
         }
         if side.trust_store.location.is_none() {
             return Err(ClientError::Config(
-                "TLS needs the authority of the servers' certificates: pass --tls-ca FILE, or a --config or \
-                 -Dzookeeper.ssl.trustStore.location that names it"
+                "TLS requires the CA certificate that signed the servers' certificates; pass --tls-ca \
+                 FILE, a --config that sets a trust store, or -Dzookeeper.ssl.trustStore.location"
                     .to_owned(),
             ));
         }
@@ -82,14 +86,14 @@ impl TlsArgs {
     }
 }
 
-/// A server's own TLS settings, as a client uses them.
+/// Derives a client's TLS settings from those of a server.
 fn of_server(settings: &Settings) -> TlsSide {
     let mut side = settings.tls.client.clone();
     if side.trust_store.location.is_none() {
         side.trust_store = settings.tls.quorum.trust_store.clone();
     }
-    // Without need, the server's key is left alone: the user may be unable to read it, and its certificate may not be
-    // valid for clients.
+    // Use the server's key only if a client certificate is required. The user may not be able to read the
+    // key, and its certificate may not be valid for client authentication.
     let enforces_x509 = settings.auth.enforce_auth_enabled
         && settings.auth.enforce_auth_schemes.iter().any(|scheme| scheme == "x509");
     if side.client_auth != ClientAuth::Need && !enforces_x509 {

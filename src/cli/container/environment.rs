@@ -1,9 +1,7 @@
-//! Generates the text of zoo.cfg and of the JAAS file from the variables of the official ZooKeeper image and of
-//! Bitnami's.
+//! Generates the contents of `zoo.cfg` and the JAAS file from the environment variables of the official
+//! ZooKeeper image and of the Bitnami image.
 //!
-//! # Invariants
-//!
-//! * Nothing is written to disk here.
+//! This module only produces text. The `setup` module writes the files.
 
 use super::layout::Image;
 use super::members::server_lines;
@@ -11,7 +9,7 @@ use super::report::{SetupError, Warning};
 use super::variables::{Variables, one_line};
 use crate::config::shell::unquote;
 
-/// How the value of a variable is read.
+/// How the value of a variable is parsed.
 #[derive(Clone, Copy)]
 enum Kind {
     Text,
@@ -19,11 +17,11 @@ enum Kind {
     Secret,
 }
 
-/// A key of zoo.cfg and the variables that set it.
+/// A `zoo.cfg` key, the variables that set it, and its default in each image.
 struct Key {
     name: &'static str,
     kind: Kind,
-    /// The first one that is set wins.
+    /// The variables in order of precedence: the first one that is set is used.
     variables: &'static [&'static str],
     official_default: Option<&'static str>,
     bitnami_default: Option<&'static str>,
@@ -41,6 +39,7 @@ const fn secret(name: &'static str, variables: &'static [&'static str]) -> Key {
     Key { kind: Kind::Secret, ..text(name, variables) }
 }
 
+/// A key that always has `value` and that no variable changes.
 const fn fixed(name: &'static str, value: &'static str) -> Key {
     text(name, &[]).both(value)
 }
@@ -58,6 +57,8 @@ impl Key {
         self.official(default).bitnami(default)
     }
 
+    /// Returns the value from the variables or else the default for `image`. `None` means that the key is
+    /// omitted.
     fn value(&self, variables: &Variables, image: Image) -> Result<Option<String>, SetupError> {
         for name in self.variables {
             let value = match self.kind {
@@ -100,11 +101,11 @@ const KEYS: &[Key] = &[
     text("snapCount", &["ZOO_SNAPCOUNT"]),
     text("peerType", &["ZOO_PEER_TYPE"]),
     boolean("fips-mode", &["ZOO_FIPS_MODE"]),
-    // A pod's own name may not resolve yet when it starts, so Bitnami retries without limit.
+    // A pod's own host name may not resolve yet when it starts, so Bitnami retries the bind indefinitely.
     text("electionPortBindRetry", &[]).bitnami("0"),
 ];
 
-/// Variables that switch a feature on, each with the keys that only apply then.
+/// Variables that enable a feature, each with the keys that are written only if the feature is enabled.
 const FEATURES: &[(&str, &[Key])] = &[
     (
         "ZOO_TLS_CLIENT_ENABLE",
@@ -147,7 +148,8 @@ const FEATURES: &[(&str, &[Key])] = &[
         "ZOO_ENABLE_AUTH",
         &[
             fixed("authProvider.1", "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"),
-            // Bitnami also writes requireClientAuthScheme, which no version of ZooKeeper reads.
+            // Bitnami also writes `requireClientAuthScheme`. It is omitted because no version of ZooKeeper
+            // reads it.
         ],
     ),
     (
@@ -162,7 +164,7 @@ const FEATURES: &[(&str, &[Key])] = &[
     ),
 ];
 
-/// The text of zoo.cfg, except for its directories and its JAAS file.
+/// Returns the contents of `zoo.cfg`, without the keys for the data directories and the JAAS file.
 pub fn zoo_cfg(variables: &Variables, image: Image) -> Result<String, SetupError> {
     let mut keys: Vec<&Key> = KEYS.iter().collect();
     for (switch, of_feature) in FEATURES {
@@ -175,31 +177,36 @@ pub fn zoo_cfg(variables: &Variables, image: Image) -> Result<String, SetupError
         lines.extend(key.value(variables, image)?.map(|value| format!("{}={value}", key.name)));
     }
     let mut overrides = server_lines(variables, image)?;
+    // `ZOO_CFG_EXTRA` is a list of `key=value` lines separated by whitespace. Any other `ZOO_CFG_a_b` sets
+    // the key `a.b`.
     for (name, value) in variables.with_prefix("ZOO_CFG_") {
         if name == "EXTRA" {
             overrides.extend(unquote(value).split_whitespace().map(str::to_owned));
         } else if !unquote(value).is_empty() {
             let value = one_line(&format!("ZOO_CFG_{name}"), value.trim_end_matches(['\n', '\r']))?;
-            // Quotes may be part of a password.
+            // Do not strip quotes from a password, because they may be part of it.
             let is_secret = name.to_ascii_lowercase().contains("password");
             let value = if is_secret { &value } else { unquote(&value) };
             overrides.push(format!("{}={value}", name.replace('_', ".")));
         }
     }
-    // Both lines in the file would cause a warning about a duplicate key, which the operator did not write.
+    // Drop generated lines that are overridden. Otherwise the server would warn about a duplicate key that
+    // the operator never wrote.
     let key_of = |line: &str| line.split('=').next().map(str::to_owned);
     lines.retain(|line| !overrides.iter().any(|other| key_of(other) == key_of(line)));
     Ok(lines.into_iter().chain(overrides).map(|line| line + "\n").collect())
 }
 
-/// Whether a JAAS section lists the users that may authenticate, or holds the credentials of one.
+/// Whether a JAAS section lists the users that may authenticate (`Server`) or holds one user's credentials
+/// (`Client`).
 #[derive(Clone, Copy)]
 enum Side {
     Server,
     Client,
 }
 
-/// A section of the JAAS file and the variables that fill it.
+/// A section of the JAAS file, and the names of the variables that enable it and provide its users and
+/// passwords.
 struct Section {
     name: &'static str,
     side: Side,
@@ -240,12 +247,13 @@ const SECTIONS: [Section; 4] = [
 ];
 
 impl Section {
-    /// The options of the login module; empty if the section has no user.
+    /// Returns the options of the login module, or an empty string if the section has no user.
     fn options(&self, variables: &Variables) -> Result<String, SetupError> {
         let written = variables.secret(self.users)?.unwrap_or_default();
         let users = unquote(&written);
         let passwords = variables.secret(self.passwords)?.unwrap_or_default();
-        // Quotes around the passwords are only removed if the user names show that the operator quotes values.
+        // Quotes may be part of a password. Strip them only if the user names are quoted too, which shows
+        // that the operator quotes all values.
         let passwords = if users == written.trim() { &passwords } else { unquote(&passwords) };
         match self.side {
             Side::Client if users.is_empty() => Ok(String::new()),
@@ -265,7 +273,8 @@ fn split(list: &str) -> impl Iterator<Item = &str> {
     list.split([';', ',', ' ']).filter(|part| !part.is_empty())
 }
 
-/// The JAAS file for Bitnami's users and passwords, if there are any.
+/// Returns the contents of the JAAS file for Bitnami's user and password variables, or `None` if they define
+/// no users.
 pub fn jaas(variables: &Variables) -> Result<Option<String>, SetupError> {
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let mut text = String::new();
@@ -288,12 +297,12 @@ pub fn jaas(variables: &Variables) -> Result<Option<String>, SetupError> {
     Ok(Some(text))
 }
 
-/// Whether a variable switches authentication by password on, for clients or for members.
+/// Returns whether a variable enables password authentication, either for clients or between members.
 pub fn enables_passwords(variables: &Variables) -> bool {
     SECTIONS.iter().any(|section| variables.is_enabled(section.switch).unwrap_or(false))
 }
 
-/// A value in a JAAS file.
+/// Quotes and escapes a value for a JAAS file.
 fn quoted(value: &str) -> String {
     format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\""))
 }

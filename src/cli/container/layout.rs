@@ -1,7 +1,9 @@
-//! Decides whose directories and defaults apply, from the volumes that are mounted.
+//! Decides from the mounted volumes whether to use the directories and defaults of the official image or of
+//! the Bitnami image.
 //!
-//! The image contains an empty `/bitnami/zookeeper`, so that a new named volume inherits a writable owner from it.
-//! The mere existence of that directory therefore says nothing.
+//! The Oxkeeper image contains an empty `/bitnami/zookeeper`, so that a new named volume mounted there
+//! inherits an owner that can write to it. The existence of that directory therefore does not show that a
+//! volume is mounted.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -10,16 +12,16 @@ use std::path::{Path, PathBuf};
 use super::report::SetupError;
 use super::variables::Variables;
 
-/// The image whose defaults apply. The variables of both are accepted in either case.
+/// The image whose defaults apply. The variables of both images are accepted either way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Image {
-    /// `/data`, `/datalog`, `/conf`.
+    /// The official ZooKeeper image, which uses `/data`, `/datalog` and `/conf`.
     Official,
-    /// `/bitnami/zookeeper`.
+    /// The Bitnami image, which uses `/bitnami/zookeeper`.
     Bitnami,
 }
 
-/// The directories of a generated zoo.cfg.
+/// The data directories to write into a generated `zoo.cfg`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Layout {
     pub image: Image,
@@ -27,10 +29,10 @@ pub struct Layout {
     pub data_log: Option<PathBuf>,
 }
 
-/// A container's file system.
+/// A container's file system and its mount points.
 pub struct Volumes {
     root: PathBuf,
-    /// The text of `/proc/self/mountinfo`, or nothing without `/proc`.
+    /// The contents of `/proc/self/mountinfo`. Empty if `/proc` is not mounted.
     mount_table: String,
 }
 
@@ -44,32 +46,36 @@ impl Volumes {
         Volumes { root: root.to_owned(), mount_table: mount_table.to_owned() }
     }
 
-    /// Chooses the directories. Variables take precedence, then existing data, then the mounted volumes.
+    /// Chooses the data directories. Variables take precedence, then the location of existing data, then the
+    /// mounted volumes.
     pub fn layout(&self, variables: &Variables) -> Result<Layout, SetupError> {
         let official_data = self.root.join("data");
         let official_log = self.root.join("datalog");
         let bitnami_data = self.root.join("bitnami/zookeeper/data");
-        // Version 0.1.0 ignored an empty volume at /bitnami and stored its data in the official image's directories.
-        // Switching to the volume would start such a container with an empty tree.
+        // Oxkeeper 0.1.0 ignored an empty volume at `/bitnami` and stored its data in the official image's
+        // directories. Keep using them, because switching to the volume would start such a container with an
+        // empty tree.
         let stays = official_data.join("version-2").is_dir() && !bitnami_data.exists();
         let image = if self.has_bitnami_volume() && !stays { Image::Bitnami } else { Image::Official };
         let data = variables.text("ZOO_DATA_DIR")?.map(PathBuf::from).unwrap_or(match image {
             Image::Official => official_data,
             Image::Bitnami => bitnami_data,
         });
-        // The same holds for the transaction logs of a container that only had ZOO_DATA_DIR set.
+        // For the same reason, keep using existing transaction logs in `/datalog`. A container that set only
+        // `ZOO_DATA_DIR` wrote them there.
         let logs_stay = has_logs(&official_log) && data.join("version-2").is_dir() && !has_logs(&data);
         let default_log = (image == Image::Official || logs_stay).then_some(official_log);
         let data_log = variables.text("ZOO_DATA_LOG_DIR")?.map(PathBuf::from).or(default_log);
         Ok(Layout { image, data, data_log })
     }
 
-    /// Whether Bitnami's volume is mounted and `data` is not in it.
+    /// Returns whether the Bitnami volume is mounted but `data` is outside it.
     pub fn is_outside_bitnami_volume(&self, data: &Path) -> bool {
         self.has_bitnami_volume() && !data.starts_with(self.root.join("bitnami"))
     }
 
-    /// Whether `/bitnami` is anything other than the image's own empty directories.
+    /// Returns whether `/bitnami` differs from the empty directories that are built into the image, which
+    /// means that a volume is mounted there.
     fn has_bitnami_volume(&self) -> bool {
         let top = self.root.join("bitnami");
         let volume = top.join("zookeeper");
@@ -78,7 +84,9 @@ impl Volumes {
     }
 
     fn is_mount_point(&self, path: &Path) -> bool {
-        // The table is needed for a bind mount within one file system, and the device where there is no /proc.
+        // Two tests are needed. Only the mount table reveals a bind mount within one file system, and only
+        // the device number is available without `/proc`. The fifth field of a `mountinfo` line is the mount
+        // point.
         let listed = self.mount_table.lines().any(|line| line.split(' ').nth(4).map(Path::new) == Some(path));
         let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev()).ok();
         listed || device(path) != device(&self.root)

@@ -1,4 +1,4 @@
-//! The members of the ensemble, and which of them this container is.
+//! Parses the container's member list and determines which member the container is.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,10 +8,11 @@ use super::report::{SetupError, Warning};
 use super::variables::Variables;
 use crate::config::finding::clip;
 
-/// The lines of zoo.cfg for the client port and the servers.
+/// Returns the `zoo.cfg` lines for the members and the client port.
 ///
-/// The official image copies each word of `ZOO_SERVERS` into zoo.cfg, whatever its key is. Bitnami's takes a list of
-/// `host:port:port[:role][::id]`, and runs a list of one as a standalone server.
+/// `ZOO_SERVERS` has two formats. The official image copies each word into `zoo.cfg` as a line, whatever its
+/// key. The Bitnami image expects a list of `host:port:port[:role][::id]`, and runs a standalone server if
+/// the list has only one entry.
 pub fn server_lines(variables: &Variables, image: Image) -> Result<Vec<String>, SetupError> {
     let list = variables.list("ZOO_SERVERS")?;
     if list.contains('=') || list.starts_with("server.") {
@@ -28,7 +29,7 @@ pub fn server_lines(variables: &Variables, image: Image) -> Result<Vec<String>, 
     }
     let mut servers = BTreeMap::new();
     for (position, entry) in (1..).zip(entries) {
-        // An IPv6 address has double colons too, but they are never followed by a number alone.
+        // An IPv6 address can also contain `::`, but there the rest of the entry is never just a number.
         let with_id = entry.rsplit_once("::").and_then(|(address, id)| Some((address, id.parse().ok()?)));
         let (address, id) = with_id.unwrap_or((entry, position));
         if address.matches(':').count() < 2 {
@@ -41,7 +42,7 @@ pub fn server_lines(variables: &Variables, image: Image) -> Result<Vec<String>, 
     Ok(servers.iter().map(|(id, address)| format!("server.{id}={address};{port}")).collect())
 }
 
-/// The hosts of the `server.N` keys of a configuration.
+/// The id and host of each `server.N` line in a configuration.
 pub struct Members(Vec<(u64, String)>);
 
 impl Members {
@@ -57,7 +58,8 @@ impl Members {
         Members(config.iter().filter_map(member).collect())
     }
 
-    /// The id that the variables give this container: explicitly, or by its host name.
+    /// Returns this container's server id, from `ZOO_MY_ID` or `ZOO_SERVER_ID`, or else by matching
+    /// `HOSTNAME` against the server lines.
     pub fn own_id(&self, variables: &Variables) -> Result<Option<u64>, SetupError> {
         for variable in ["ZOO_MY_ID", "ZOO_SERVER_ID"] {
             let Some(value) = variables.text(variable)? else { continue };
@@ -66,14 +68,15 @@ impl Members {
                 Err(_) if self.is_ensemble() => {
                     return Err(SetupError::BadServerId { variable, value: clip(&value) });
                 }
-                // A standalone server does not use its id.
+                // A standalone server does not use its id, so an invalid one is ignored.
                 Err(_) => {}
             }
         }
         Ok(self.find(&normalize(&variables.text("HOSTNAME")?.unwrap_or_default())))
     }
 
-    /// The id for a new `myid` file. Both images default to 1, and the first member may rely on that.
+    /// Returns the id to write to a new `myid` file. Both images default to 1, and the first member of an
+    /// existing deployment may rely on that.
     pub fn own_id_or_default(&self, variables: &Variables) -> Result<u64, SetupError> {
         let id = self.own_id(variables)?;
         if id.is_none() && self.is_ensemble() {
@@ -86,7 +89,10 @@ impl Members {
         self.0.len() > 1
     }
 
-    /// The member that the strictest matching rule identifies. Either name may be short or fully qualified.
+    /// Finds the member whose host is `own`. Either name may be short or fully qualified.
+    ///
+    /// The rules are tried from strictest to loosest, and the first rule with a match decides. If that rule
+    /// matches several members, the result is `None`.
     fn find(&self, own: &str) -> Option<u64> {
         let extends =
             |long: &str, short: &str| long.strip_prefix(short).is_some_and(|rest| rest.starts_with('.'));
@@ -95,7 +101,7 @@ impl Members {
             &|host| host == own,
             &|host| is_name(host) && (extends(host, own) || extends(own, host)),
             &|host| is_name(host) && host.split('.').next() == own.split('.').next(),
-            // Compose files often write the wildcard address in the container's own line.
+            // Compose files often use the wildcard address in the container's own server line.
             &|host| host.parse().is_ok_and(|address: IpAddr| address.is_unspecified()),
         ];
         for rule in rules {

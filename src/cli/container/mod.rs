@@ -1,5 +1,7 @@
-//! `oxkeeper container`: the entry point of the container image. It configures the server from environment
-//! variables, and accepts the commands for which the official ZooKeeper image and Bitnami's have scripts.
+//! `oxkeeper container`, the entry point of the container image.
+//!
+//! It configures the server from environment variables. It also accepts the script commands of the official
+//! ZooKeeper image and of the Bitnami image, so that existing manifests keep working.
 
 mod environment;
 mod layout;
@@ -22,12 +24,12 @@ use crate::config::EXIT_BAD_CONFIG;
 use crate::config::jaas::parse_jaas;
 use crate::config::sources::FLAG_VARIABLES;
 
-/// Scripts of ZooKeeper that are links to this program in the image.
+/// ZooKeeper scripts that the image provides as links to this program.
 pub const SCRIPTS: [&str; 2] = ["zkServer.sh", "zkCli.sh"];
-const COMMANDS: &str = "there are zkServer.sh start-foreground [FILE], zkServer.sh status [FILE] and zkCli.sh, and \
-                        every command of oxkeeper with --entrypoint oxkeeper";
+const COMMANDS: &str = "the available commands are zkServer.sh start-foreground [FILE], zkServer.sh status [FILE] and \
+     zkCli.sh, and any oxkeeper command can be run with --entrypoint oxkeeper";
 
-/// Runs what a container was started with; returns its exit code.
+/// Runs the command that the container was started with, and returns the exit status.
 pub fn run(words: &[String]) -> i32 {
     dispatch(words, Variables::of_process()).unwrap_or_else(|error| {
         eprintln!("oxkeeper container: {error}");
@@ -37,14 +39,15 @@ pub fn run(words: &[String]) -> i32 {
 
 fn dispatch(words: &[String], variables: Variables) -> Result<i32, SetupError> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    // Manifests often name a script by its path in the other image.
+    // Manifests often refer to a script by its full path in the original image, so compare only the file
+    // name.
     let script = words.first().and_then(|path| path.rsplit('/').next());
     let (directory, arguments) = match words.get(1..).unwrap_or_default() {
         ["--config", directory, rest @ ..] => (PathBuf::from(directory), rest),
         rest => (config_directory(&variables)?, rest),
     };
     match (script, arguments) {
-        // run.sh is the default command of Bitnami's image.
+        // `run.sh` is the default command of the Bitnami image.
         (None | Some("run.sh"), []) => serve(&config_file(&directory, &[]), variables),
         (Some("zkServer.sh"), ["start-foreground", file @ ..]) if file.len() < 2 => {
             serve(&config_file(&directory, file), variables)
@@ -59,12 +62,12 @@ fn dispatch(words: &[String], variables: Variables) -> Result<i32, SetupError> {
             Ok(shell::run(&words))
         }
         (Some("--help" | "-h"), []) => {
-            println!("The entry point of the image. Without a command it serves; {COMMANDS}.");
+            println!("The entry point of the container image. Without a command it starts the server; {COMMANDS}.");
             Ok(0)
         }
         _ => {
             eprintln!(
-                "oxkeeper container: {} is not in this image; {COMMANDS}",
+                "oxkeeper container: {} is not available in this image; {COMMANDS}",
                 words.join(" ").escape_debug()
             );
             Ok(EXIT_BAD_CONFIG)
@@ -72,7 +75,8 @@ fn dispatch(words: &[String], variables: Variables) -> Result<i32, SetupError> {
     }
 }
 
-/// As in `zkServer.sh`, a bare file name refers to the configuration directory.
+/// Resolves the optional file argument. As in `zkServer.sh`, a bare file name is relative to the
+/// configuration directory.
 fn config_file(directory: &Path, argument: &[&str]) -> PathBuf {
     match argument.first() {
         Some(path) if path.contains('/') => PathBuf::from(path),
@@ -80,7 +84,8 @@ fn config_file(directory: &Path, argument: &[&str]) -> PathBuf {
     }
 }
 
-/// The flag that makes the shell authenticate as `ZOO_CLIENT_USER`, unless the environment names another JAAS file.
+/// Returns the `-D` flag that makes the shell authenticate as `ZOO_CLIENT_USER`. Returns `None` if the JVM
+/// flags already select a JAAS file, or if the container's JAAS file has no `Client` section.
 fn client_login(directory: &Path, variables: &Variables) -> Option<String> {
     let names_a_file = |name| variables.list(name).is_ok_and(|flags| flags.contains(JAAS_PROPERTY));
     if ["JVMFLAGS", "CLIENT_JVMFLAGS"].into_iter().any(names_a_file) {
@@ -91,6 +96,7 @@ fn client_login(directory: &Path, variables: &Variables) -> Option<String> {
     jaas.section("Client").map(|_| format!("-D{JAAS_PROPERTY}={}", path.display()))
 }
 
+/// Generates any missing files and runs the server until it stops.
 fn serve(config: &Path, variables: Variables) -> Result<i32, SetupError> {
     let mut additions = Additions::default();
     for name in FLAG_VARIABLES {
@@ -103,6 +109,7 @@ fn serve(config: &Path, variables: Variables) -> Result<i32, SetupError> {
     prepare(config, &variables, &Volumes::of_process())?;
     let jaas = setup::unnamed_jaas_file(config, &variables)?;
     let property = Vec::from_iter(jaas.map(|path| format!("{JAAS_PROPERTY}={}", path.display())));
+    // Logging is not set up yet, so the warnings are passed to the server, which logs them at startup.
     additions.warnings = variables.into_warnings().iter().map(ToString::to_string).collect();
     let args = ServeArgs {
         config: ConfigArgs { config: vec![config.into()], property },

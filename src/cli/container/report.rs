@@ -1,4 +1,4 @@
-//! What the entry point reports: errors that stop the container, and warnings for the server's log.
+//! The errors that prevent a container from starting, and the warnings that go to the server's log.
 //!
 //! # Invariants
 //!
@@ -7,14 +7,14 @@
 use std::path::PathBuf;
 use std::{fmt, io};
 
-/// Why the container does not start.
+/// The reason why the container cannot start.
 #[derive(Debug)]
 pub enum SetupError {
-    /// A value would add a line to zoo.cfg.
+    /// A value contains a line break, which would add an extra line to a generated file.
     LineBreak {
         variable: String,
     },
-    /// The file that a `_FILE` variable names cannot be read.
+    /// The file given in a `_FILE` variable cannot be read.
     UnreadableVariable {
         variable: String,
         path: String,
@@ -24,7 +24,7 @@ pub enum SetupError {
         variable: &'static str,
         value: String,
     },
-    /// An entry of Bitnami's form of `ZOO_SERVERS` is malformed.
+    /// An entry of `ZOO_SERVERS` in the Bitnami format is malformed.
     BadServer {
         entry: String,
     },
@@ -35,7 +35,7 @@ pub enum SetupError {
         variable: &'static str,
         value: String,
     },
-    /// Two variables list different numbers of users and passwords.
+    /// The number of users differs from the number of passwords.
     UnpairedUsers {
         users: &'static str,
         passwords: &'static str,
@@ -51,33 +51,36 @@ pub enum SetupError {
 impl fmt::Display for SetupError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::LineBreak { variable } => write!(f, "{variable} has a line break; write it in one line"),
+            Self::LineBreak { variable } => write!(f, "{variable} contains a line break; write the value on a single line"),
             Self::UnreadableVariable { variable, path, cause } => {
-                write!(f, "{variable}_FILE: {path}: {cause}; mount the file, or set {variable} instead")
+                write!(f, "cannot read {variable}_FILE: {path}: {cause}; mount the file, or set {variable} instead")
             }
             Self::NotBoolean { variable, value } => {
-                write!(f, "{variable} is {value:?}, which is neither yes nor no; write one of these")
+                write!(f, "{variable} is {value:?}, which is not a boolean; set it to yes or no")
             }
             Self::BadServer { entry } => write!(
                 f,
-                "ZOO_SERVERS: {entry:?} is not a server; write host:2888:3888[:observer][::id] \
-                 or server.1=host:2888:3888;2181 for every member"
+                "ZOO_SERVERS: {entry:?} is not a server address; write each member as \
+                 host:2888:3888[:observer][::id] or as server.1=host:2888:3888;2181"
             ),
             Self::DuplicateServer { id } => {
-                write!(f, "ZOO_SERVERS has two servers with the id {id}; give each its own, as in host:2888:3888::1")
+                write!(f, "ZOO_SERVERS has two servers with the id {id}; give each server a unique id, as in \
+                     host:2888:3888::1")
             }
             Self::BadServerId { variable, value } => {
-                write!(f, "{variable} is {value:?}, which is not a number; write the N of this member's server.N line")
+                write!(f, "{variable} is {value:?}, which is not a number; set it to the N of this member's \
+                     server.N line")
             }
             Self::UnpairedUsers { users, passwords } => {
-                write!(f, "{users} and {passwords} differ in length; give each user one password")
+                write!(f, "{users} and {passwords} differ in length; list exactly one password for each user")
             }
             Self::PasswordsInFipsMode => f.write_str(
-                "ZOO_FIPS_MODE forbids DIGEST-MD5, which authentication by password needs; set ZOO_FIPS_MODE=no",
+                "password authentication uses DIGEST-MD5, which FIPS mode forbids; set ZOO_FIPS_MODE=no",
             ),
             Self::Unwritable { path, cause } => write!(
                 f,
-                "{}: {cause}; mount a volume there that user {} may write, or start as its owner",
+                "cannot create {}: {cause}; mount a volume there that user {} can write to, or run the \
+                 container as the owner of the volume",
                 path.display(),
                 rustix::process::geteuid().as_raw()
             ),
@@ -87,26 +90,27 @@ impl fmt::Display for SetupError {
 
 impl std::error::Error for SetupError {}
 
-/// Something that is probably not what the operator meant. The server starts anyway.
+/// A setup that is probably not what the operator intended. The server starts anyway.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Warning {
-    /// A variable is used because the file in its `_FILE` variable cannot be read.
+    /// The file given in a `_FILE` variable cannot be read, so the plain variable is used instead.
     UnreadableVariable { variable: String },
-    /// Bitnami's volume is mounted, but the data is elsewhere.
+    /// The Bitnami volume is mounted, but the data directory is outside it.
     DataOutsideVolume { data: PathBuf },
-    /// A configuration is mounted where the entry point does not look for it.
+    /// A configuration file is mounted at a path that the entry point does not read.
     UnusedConfig { path: PathBuf },
-    /// The variables set keys to other values than the existing configuration has.
+    /// The variables give values that differ from those in the existing `zoo.cfg`.
     KeysNotApplied { config: PathBuf, keys: Vec<String> },
-    /// The variables describe other users or passwords than the existing JAAS file has.
+    /// The variables give users or passwords that differ from those in the existing JAAS file.
     UsersNotApplied { jaas: PathBuf },
-    /// Users are listed, but the variable that enables them is off.
+    /// Users are listed, but the variable that enables authentication for them is off.
     UsersNotEnabled { users: &'static str, switch: &'static str },
-    /// Bitnami's image would restrict the ACL of the root at this point.
+    /// The Bitnami image would restrict the ACL of the root znode on this first start, but this image does
+    /// not.
     OpenRoot,
-    /// Nothing identifies this member of an ensemble.
+    /// Neither a variable nor the host name identifies this member, so it gets the id 1.
     DefaultServerId,
-    /// The existing `myid` differs from the id that the variables give.
+    /// The existing `myid` file differs from the id that the variables give.
     OtherServerId { path: PathBuf, expected: u64 },
 }
 
@@ -114,18 +118,21 @@ impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::UnreadableVariable { variable } => {
-                write!(f, "the file in {variable}_FILE cannot be read, so {variable} is used; mount the file")
+                write!(f, "the file given in {variable}_FILE cannot be read, so {variable} is used instead; \
+                     mount the file")
             }
             Self::DataOutsideVolume { data } => write!(
                 f,
-                "a volume is mounted at /bitnami, but the data is in {}, outside of it; keep that directory on a \
-                 volume, or stop the container, move myid and the version-2 files of the data and log directories \
-                 to /bitnami/zookeeper/data and remove the generated zoo.cfg",
+                "a volume is mounted at /bitnami, but the data is stored outside it, in {}. Make sure \
+                 that directory is on a volume too. Alternatively, stop the container, move myid and \
+                 the version-2 files of the data and log directories to /bitnami/zookeeper/data, and \
+                 remove the generated zoo.cfg",
                 data.display()
             ),
             Self::UnusedConfig { path } => write!(
                 f,
-                "{0} is not read; mount it as /conf/zoo.cfg, or use the command zkServer.sh start-foreground {0}",
+                "{0} is ignored; mount it as /conf/zoo.cfg, or use the command zkServer.sh \
+                 start-foreground {0}",
                 path.display()
             ),
             Self::KeysNotApplied { config, keys } => write!(
@@ -137,22 +144,25 @@ impl fmt::Display for Warning {
             ),
             Self::UsersNotApplied { jaas } => write!(
                 f,
-                "{} already exists and differs from the variables for users and passwords; edit the file, or remove \
-                 it and zoo.cfg to have them generated again",
+                "{} already exists, so the different users or passwords in the environment variables \
+                 have no effect; edit the file, or remove both it and zoo.cfg to have them generated \
+                 again",
                 jaas.display()
             ),
-            Self::UsersNotEnabled { users, switch } => write!(f, "{users} has no effect; set {switch}=yes"),
+            Self::UsersNotEnabled { users, switch } => write!(f, "{users} has no effect unless you set {switch}=yes"),
             Self::OpenRoot => f.write_str(
                 "ZOO_ENABLE_AUTH lets clients authenticate, but unlike Bitnami's image this one does not restrict the \
                  ACLs of /, /zookeeper and /zookeeper/quota; set them with zkCli.sh setAcl PATH sasl:USER:cdrwa",
             ),
             Self::DefaultServerId => f.write_str(
-                "no single server line matches HOSTNAME, so this member has the id 1; on every other member set \
-                 ZOO_MY_ID or ZOO_SERVER_ID, and remove a myid that is wrong",
+                "HOSTNAME does not match exactly one server line, so this member uses the default id 1; \
+                 on every other member, set ZOO_MY_ID or ZOO_SERVER_ID and remove the myid file if it \
+                 has the wrong id",
             ),
             Self::OtherServerId { path, expected } => write!(
                 f,
-                "{} is used, although the variables give this member the id {expected}; correct one of them",
+                "the environment variables give this member the id {expected}, but the different id in \
+                 {} is used; correct the file or the variables",
                 path.display()
             ),
         }

@@ -1,9 +1,10 @@
-//! Creates the files that a container lacks, and warns where existing files contradict its variables.
+//! Creates the files that a container is missing, and warns if existing files contradict its environment
+//! variables.
 //!
 //! # Invariants
 //!
-//! * An existing zoo.cfg, JAAS file or myid is never changed.
-//! * Files are created for this user alone, since they may contain passwords.
+//! * An existing `zoo.cfg`, JAAS file or `myid` is never modified.
+//! * New files are accessible only to their owner, because they may contain passwords.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -19,17 +20,18 @@ use super::variables::Variables;
 use crate::config::properties::parse_properties;
 use crate::config::sources::FLAG_VARIABLES;
 
-/// The name of the generated JAAS file, as in Bitnami's image.
+/// The name of the generated JAAS file, which is the same as in the Bitnami image.
 pub const JAAS_FILE: &str = "zoo_jaas.conf";
 pub const JAAS_PROPERTY: &str = "java.security.auth.login.config";
 const BITNAMI_CONFIG: &str = "/opt/bitnami/zookeeper/conf/zoo.cfg";
 
-/// The directory of the generated files.
+/// Returns the directory for the generated configuration files.
 pub fn config_directory(variables: &Variables) -> Result<PathBuf, SetupError> {
     Ok(variables.text("ZOO_CONF_DIR")?.unwrap_or_else(|| "/conf".to_owned()).into())
 }
 
-/// Prepares the start of a server from `config`. Only the default zoo.cfg is generated if it is missing.
+/// Creates the files and directories needed to start a server from `config`. A missing `config` is generated
+/// only if it is the default `zoo.cfg`.
 pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Result<(), SetupError> {
     let directory = config_directory(variables)?;
     let layout = volumes.layout(variables)?;
@@ -42,7 +44,8 @@ pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Resul
     } else if is_default {
         generate(config, &directory, variables, &layout)?;
     }
-    // The server reports a configuration that is missing, unreadable or without dataDir.
+    // If the configuration is missing, is unreadable or has no `dataDir`, leave it to the server to report
+    // the error.
     let mut keys = read_keys(config);
     if let Some(dynamic) = keys.get("dynamicConfigFile") {
         keys.extend(read_keys(Path::new(dynamic)));
@@ -53,7 +56,8 @@ pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Resul
     if volumes.is_outside_bitnami_volume(data) {
         variables.warn(Warning::DataOutsideVolume { data: data.to_owned() });
     }
-    // Other directories are left to the server, which obeys datadir.autocreate.
+    // Create only the data directory that the entry point chose. Any other is left to the server, which
+    // respects `datadir.autocreate`.
     if data == layout.data {
         create_directory(data)?;
     } else if !data.is_dir() {
@@ -62,8 +66,10 @@ pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Resul
     prepare_id(&data.join("myid"), &Members::of(&keys), variables)
 }
 
-/// The JAAS file that the variables ask for, where neither `config` nor the flags name one. It is generated if it is
-/// missing. This covers containers in which only one of zoo.cfg and the JAAS file is mounted.
+/// Returns the path of the container's JAAS file if the variables enable password authentication but neither
+/// `config` nor the JVM flags select a JAAS file. The file is generated if it is missing.
+///
+/// This handles containers that mount only one of `zoo.cfg` and the JAAS file.
 pub fn unnamed_jaas_file(config: &Path, variables: &Variables) -> Result<Option<PathBuf>, SetupError> {
     let in_flags = |name| variables.list(name).is_ok_and(|flags| flags.contains(JAAS_PROPERTY));
     let is_named = read_keys(config).contains_key(JAAS_PROPERTY) || FLAG_VARIABLES.into_iter().any(in_flags);
@@ -78,13 +84,15 @@ pub fn unnamed_jaas_file(config: &Path, variables: &Variables) -> Result<Option<
     Ok(Some(path))
 }
 
+/// Writes a new `zoo.cfg` and, if the variables define users, a JAAS file.
 fn generate(
     config: &Path,
     directory: &Path,
     variables: &Variables,
     layout: &Layout,
 ) -> Result<(), SetupError> {
-    // Everything that can fail comes before the first file, which a later start would take as it is.
+    // Validate all variables before writing the first file. A file left by a failed start would be used
+    // unchanged by the next start.
     let settings = zoo_cfg(variables, layout.image)?;
     let users = jaas(variables)?;
     create_directory(&layout.data)?;
@@ -106,11 +114,16 @@ fn generate(
     create_file(config, &(text + &settings))
 }
 
-/// Warns of variables that an existing configuration overrules. `/conf` is a volume here, unlike in the other
-/// images, so a generated file can outlive the variables that it was generated from.
+/// Warns about variables that have no effect because `config` already exists.
+///
+/// Unlike in the other images, `/conf` is a volume here, so a generated file can outlive the variables that
+/// it was generated from.
 fn compare(config: &Path, directory: &Path, variables: &Variables, image: Image) {
-    // The variables are not needed in this case, so an invalid one must not prevent the start.
+    // The variables are not used when the file exists, so an invalid one must not prevent the server from
+    // starting.
     let keys_of = |variables| zoo_cfg(variables, image).map(|text| parse_keys(text.as_bytes()));
+    // Generate the keys once more without any variables, to distinguish values that the operator set from
+    // defaults.
     let cleared = variables.cleared();
     if let (Ok(wanted), Ok(defaults)) = (keys_of(variables), keys_of(&cleared)) {
         let existing = read_keys(config);
@@ -119,7 +132,7 @@ fn compare(config: &Path, directory: &Path, variables: &Variables, image: Image)
             .into_iter()
             .filter(|(key, value)| defaults.get(key) != Some(value) && existing.get(key) != Some(value))
             .map(|(key, _)| key)
-            // With reconfigEnabled the server itself moves the members to a file of their own.
+            // With `reconfigEnabled`, the server itself moves these keys to the dynamic configuration file.
             .filter(|key| !(is_dynamic && (key.starts_with("server.") || key == "clientPort")))
             .collect();
         if !keys.is_empty() {
@@ -137,7 +150,8 @@ fn compare_users(path: &Path, users: &str, variables: &Variables) {
     }
 }
 
-/// Warns of a configuration that one of the other images would have used instead of `config`.
+/// Warns about a configuration file that the official image or the Bitnami image would have used instead of
+/// `config`.
 fn warn_of_unused_configs(config: &Path, variables: &Variables) -> Result<(), SetupError> {
     let mut named = config.to_owned();
     if let Some(directory) = variables.text("ZOOCFGDIR")? {
@@ -154,6 +168,7 @@ fn warn_of_unused_configs(config: &Path, variables: &Variables) -> Result<(), Se
     Ok(())
 }
 
+/// Creates the `myid` file if it is missing. Otherwise warns if it contradicts the variables.
 fn prepare_id(path: &Path, members: &Members, variables: &Variables) -> Result<(), SetupError> {
     if !path.exists() {
         return create_file(path, &format!("{}\n", members.own_id_or_default(variables)?));
@@ -167,6 +182,7 @@ fn prepare_id(path: &Path, members: &Members, variables: &Variables) -> Result<(
     Ok(())
 }
 
+/// Reads a properties file. A file that is missing or invalid yields an empty map.
 pub fn read_keys(path: &Path) -> BTreeMap<String, String> {
     parse_keys(&fs::read(path).unwrap_or_default())
 }
@@ -179,7 +195,7 @@ fn create_directory(path: &Path) -> Result<(), SetupError> {
     fs::create_dir_all(path).map_err(|cause| SetupError::Unwritable { path: path.to_owned(), cause })
 }
 
-/// Creates a file unless it exists.
+/// Creates a file with the contents `text`. An existing file is left unchanged.
 fn create_file(path: &Path, text: &str) -> Result<(), SetupError> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     match file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all())) {

@@ -1,4 +1,4 @@
-//! The files that the entry point generates, for the values and volumes that people use.
+//! Tests for the files that the entry point generates from typical variables and volumes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,14 +25,14 @@ fn variables(given: &[(&str, &str)]) -> Variables {
     })
 }
 
-/// The file system of a container, in a temporary directory.
+/// A container's file system, simulated in a temporary directory.
 struct Container {
     root: TempDir,
     mount_table: String,
 }
 
 impl Container {
-    /// The directories of the image, with volumes at `mounts`.
+    /// Creates the directories of the image, with volumes mounted at `mounts`.
     fn new(mounts: &[&str]) -> Self {
         let root = tempfile::tempdir().unwrap();
         for directory in ["conf", "data", "datalog", "bitnami/zookeeper"].iter().chain(mounts) {
@@ -63,7 +63,7 @@ impl Container {
         read_keys(&self.path("conf/zoo.cfg"))
     }
 
-    /// `dataDir` and `dataLogDir`, relative to the root.
+    /// Returns `dataDir` and `dataLogDir`, relative to the container's root.
     fn directories(&self) -> Vec<String> {
         let keys = self.keys();
         let relative =
@@ -141,7 +141,7 @@ fn a_new_volume_at_any_of_bitnamis_paths_receives_the_data() {
     for mount in ["bitnami", "bitnami/zookeeper", "bitnami/zookeeper/data"] {
         assert_eq!(started(&[mount], &[]).directories(), ["bitnami/zookeeper/data"], "{mount}");
     }
-    // A bind mount hides the image's directory, and /proc may be missing.
+    // A bind mount hides the image's own directory. It must be detected even without `/proc`.
     let container = Container::new(&[]);
     fs::remove_dir(container.path("bitnami/zookeeper")).unwrap();
     assert_eq!(container.start(&[]).unwrap(), []);
@@ -153,7 +153,7 @@ fn data_outside_of_bitnamis_volume_is_still_found() {
     let container = Container::new(&["bitnami"]);
     container.write("data/version-2/snapshot.0", "");
     container.write("datalog/version-2/log.1", "");
-    // Once more with the generated file, and once more without it.
+    // Start three times: initially, with the generated `zoo.cfg`, and after removing that file.
     for keeps_config in [true, false, true] {
         assert_eq!(
             container.start(&[]).unwrap(),

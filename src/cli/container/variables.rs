@@ -1,6 +1,7 @@
-//! Reads the values of a container's variables in the forms that people write.
+//! Reads a container's environment variables, accepting the spellings that are common in practice.
 //!
-//! Docker's `--env-file` and the list form of Compose's `environment` pass quotes on as part of the value.
+//! Quotes around a value are usually removed, because Docker's `--env-file` and the list form of Compose's
+//! `environment` pass them on as part of the value.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ use super::report::{SetupError, Warning};
 use crate::config::finding::clip;
 use crate::config::shell::unquote;
 
-/// The variables of a container, and the warnings that arose from them.
+/// A container's environment variables, and the warnings collected while processing them.
 pub struct Variables {
     values: BTreeMap<String, String>,
     read_file: fn(&str) -> io::Result<String>,
@@ -18,7 +19,8 @@ pub struct Variables {
 }
 
 impl Variables {
-    /// `read_file` reads the file that a variable with the suffix `_FILE` names.
+    /// Creates an environment from `values`. `read_file` is used to read the file given in a variable with
+    /// the suffix `_FILE`.
     pub fn new(values: BTreeMap<String, String>, read_file: fn(&str) -> io::Result<String>) -> Self {
         Variables { values, read_file, warnings: RefCell::default() }
     }
@@ -29,17 +31,19 @@ impl Variables {
         Variables::new(values.collect(), |path| std::fs::read_to_string(path))
     }
 
-    /// The same source of files, without any variable.
+    /// Returns an empty environment that reads files in the same way.
     pub fn cleared(&self) -> Self {
         Variables::new(BTreeMap::new(), self.read_file)
     }
 
-    /// The names that start with `prefix`, without it, and their unchanged values.
+    /// Returns the variables whose names start with `prefix`. The prefix is removed from each name, and the
+    /// values are unchanged.
     pub fn with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
         self.values.iter().filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value.as_str())))
     }
 
-    /// The unchanged value. As in Bitnami's image, `<name>_FILE` takes precedence and an empty value counts as unset.
+    /// Returns a variable's value without removing quotes. As in the Bitnami image, `<name>_FILE` takes
+    /// precedence and an empty value counts as unset.
     pub fn raw(&self, name: &str) -> Result<Option<String>, SetupError> {
         let set = |name: &str| self.values.get(name).filter(|value| !value.is_empty());
         let direct = set(name).cloned();
@@ -60,23 +64,25 @@ impl Variables {
         }
     }
 
-    /// A password. Quotes and spaces may be part of it, so they are kept.
+    /// Returns a password. Quotes and spaces are kept, because they may be part of it.
     pub fn secret(&self, name: &str) -> Result<Option<String>, SetupError> {
         self.raw(name)?.map(|value| one_line(name, value.trim_end_matches(['\n', '\r']))).transpose()
     }
 
-    /// A value that may span lines, without the quotes around it.
+    /// Returns a value that may span several lines, without surrounding quotes. The result is empty if the
+    /// variable is unset.
     pub fn list(&self, name: &str) -> Result<String, SetupError> {
         Ok(self.raw(name)?.map(|value| unquote(&value).to_owned()).unwrap_or_default())
     }
 
-    /// A value of one line, without the quotes around it.
+    /// Returns a single-line value without surrounding quotes.
     pub fn text(&self, name: &str) -> Result<Option<String>, SetupError> {
         let value = self.list(name)?;
         Ok(Some(one_line(name, &value)?).filter(|value| !value.is_empty()))
     }
 
-    /// A yes or no. Any other word is an error: taking it for "no" could switch off authentication or TLS.
+    /// Parses a boolean. An unrecognized word is an error, because treating it as "no" could silently disable
+    /// authentication or TLS.
     pub fn boolean(&self, name: &'static str) -> Result<Option<bool>, SetupError> {
         let Some(value) = self.text(name)? else { return Ok(None) };
         match value.to_ascii_lowercase().as_str() {
@@ -90,7 +96,8 @@ impl Variables {
         Ok(self.boolean(name)? == Some(true))
     }
 
-    /// JVM flags. Quotes around several flags are removed, since they would turn them into a single flag.
+    /// Returns JVM flags. Quotes that enclose several flags are removed, because they would turn them into a
+    /// single flag.
     pub fn flags(&self, name: &str) -> Result<Option<String>, SetupError> {
         Ok(self.raw(name)?.map(|value| {
             let inner = unquote(&value);
@@ -102,6 +109,7 @@ impl Variables {
         }))
     }
 
+    /// Records a warning, unless the same warning has already been recorded.
     pub fn warn(&self, warning: Warning) {
         let mut warnings = self.warnings.borrow_mut();
         if !warnings.contains(&warning) {
@@ -114,7 +122,8 @@ impl Variables {
     }
 }
 
-/// Refuses a value that would add a line to a generated file.
+/// Returns `value`, or an error if it contains a line break, which would add an extra line to a generated
+/// file.
 pub fn one_line(name: &str, value: &str) -> Result<String, SetupError> {
     if value.contains(['\n', '\r']) {
         return Err(SetupError::LineBreak { variable: name.to_owned() });

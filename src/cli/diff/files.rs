@@ -1,9 +1,8 @@
-//! The znodes of a data directory or an archive, in order.
+//! Reads the znodes of a data directory or backup in sorted order.
 //!
-//! # Invariants
-//!
-//! * Znodes that the log behind the snapshot does not touch go from the snapshot straight to the sorter; those it
-//!   touches are rebuilt. Memory is that of the log's paths.
+//! Znodes that no transaction after the snapshot modifies go directly from the snapshot to the sorter. Only
+//! the others are rebuilt in memory by replaying the log, so memory use depends on the number of paths in the
+//! log and not on the size of the tree.
 
 use super::row::{Kind, Numbers, Row};
 use super::sort::{Sorted, Sorter};
@@ -18,7 +17,8 @@ use crate::txn::snapshot::SnapshotNode;
 use crate::types::{Acl, Owner, StatPersisted};
 use std::path::{Path, PathBuf};
 
-/// The znodes of what lies at `path`: a data directory, or a backup.
+/// Returns the sorted znodes of the data directory or backup at `path`. `log` is the `dataLogDir`, if it is
+/// separate.
 pub fn znodes(
     path: &Path,
     log: Option<&Path>,
@@ -37,7 +37,7 @@ pub fn znodes(
         if !dir.is_dir() {
             let what = format!("{} does not exist", dir.display());
             return Err(Fault::Usage(format!(
-                "{what}: name a dataDir, a backup, or an ensemble as host:port"
+                "{what}; specify a dataDir, a backup, or an ensemble as host:port"
             )));
         }
     }
@@ -49,6 +49,7 @@ fn of<D: Disk>(disk: &D, base: &Base, tmp: PathBuf, progress: &mut Progress) -> 
     let mut rest = Rest { touched, sorter: Sorter::new(tmp), failed: None };
     let rebuilt = rebuild(disk, base, &mut rest, progress);
     let Rest { mut sorter, failed, .. } = rest;
+    // `rebuild` only sees a sorter error as text, so report the original error first.
     if let Some(fault) = failed {
         return Err(fault);
     }
@@ -72,7 +73,7 @@ fn numbers(s: &StatPersisted) -> Numbers {
     }
 }
 
-/// Takes the znodes that the log does not touch.
+/// Sends the snapshot's znodes that the log does not modify directly to the sorter.
 struct Rest {
     touched: Touched,
     sorter: Sorter,

@@ -1,9 +1,12 @@
-//! `oxkeeper diff A B`: two data directories, backups or running ensembles, znode by znode.
+//! `oxkeeper diff A B`, which compares two data directories, backups or running ensembles znode by znode.
+//!
+//! Each side produces its znodes in the same order, so the comparison is a single merge pass. The command
+//! exits with status 0 if the trees are equal, 1 if they differ, and 2 if they could not be compared.
 //!
 //! # Invariants
 //!
-//! * Nothing is changed. Memory grows with the logs, not with the trees.
-//! * Ends with 0 when they are the same, with 1 when they differ, with 2 when they could not be compared.
+//! * Neither side is modified.
+//! * Memory use grows with the size of the transaction logs, not with the size of the trees.
 
 mod files;
 mod row;
@@ -23,13 +26,14 @@ use std::cmp::Ordering;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-/// Exit code of a comparison that was not possible.
+/// Exit status if the comparison could not be completed.
 const FAILED: i32 = 2;
 
 /// Compare two data directories, backups or running ensembles
 ///
-/// Prints a line for each znode that differs: < is only in A, > is only in B, and ! is in both. Data, ACLs and the
-/// kind of znode are compared. Exits with status 0 if the trees are equal, and with 1 if not.
+/// Prints one line for each znode that differs, marked < if it exists only in A, > if it exists only in B,
+/// and ! if it exists in both but differs. The data, the ACL and whether the znode is ephemeral are compared.
+/// Exits with status 0 if the trees are equal, 1 if they differ, and 2 if they could not be compared.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper diff /backup/zk /var/lib/oxkeeper
@@ -37,12 +41,12 @@ const FAILED: i32 = 2;
 pub struct DiffArgs {
     /// A dataDir, a backup (directory or tar file), or an ensemble as host:port[,host:port...][/chroot]
     pub a: String,
-    /// The other side, in one of the same forms
+    /// The tree to compare with A, in any of the same forms
     pub b: String,
-    /// Compare zxids, times and versions, too
+    /// Also compare zxids, timestamps and versions
     #[arg(long)]
     numbers: bool,
-    /// Leave ephemeral znodes out
+    /// Ignore ephemeral znodes
     #[arg(long)]
     no_ephemerals: bool,
     /// dataLogDir of A, if it is a separate directory
@@ -51,13 +55,13 @@ pub struct DiffArgs {
     /// dataLogDir of B, if it is a separate directory
     #[arg(long, value_name = "DIR")]
     log_dir_b: Option<PathBuf>,
-    /// Directory for temporary files [default: that of the system]
+    /// Directory for temporary files [default: the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     tmp: Option<PathBuf>,
     /// Print one JSON object per line
     #[arg(long)]
     json: bool,
-    /// Set a property of Java's client
+    /// Set a Java client property
     #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = HEADING)]
     property: Vec<String>,
     /// Take TLS and Kerberos settings from this zoo.cfg
@@ -67,7 +71,7 @@ pub struct DiffArgs {
     connection: ConnectionArgs,
 }
 
-/// Runs `oxkeeper diff`; returns the exit code.
+/// Runs `oxkeeper diff` and returns the exit status.
 pub fn run(args: &DiffArgs) -> i32 {
     match diff(args, &mut BufWriter::new(output::stdout())) {
         Ok(same) => i32::from(!same),
@@ -75,7 +79,7 @@ pub fn run(args: &DiffArgs) -> i32 {
     }
 }
 
-/// One side of a comparison.
+/// The source of znodes for one side of the comparison.
 enum Side<'s> {
     Files(Sorted),
     Live(Box<Walk<'s>>),
@@ -99,6 +103,7 @@ impl Side<'_> {
         }
     }
 
+    /// Returns the number of znodes that could not be read because of their ACLs.
     fn forbidden(&self) -> u64 {
         match self {
             Side::Files(_) => 0,
@@ -107,12 +112,13 @@ impl Side<'_> {
     }
 }
 
-/// A path if something is there, or if it can be nothing else.
+/// Returns whether `name` is a local path and not a connect string. That is the case if the path exists, or
+/// if `name` cannot be a `host:port` address.
 fn is_file(name: &str) -> bool {
     Path::new(name).exists() || name.starts_with('/') || name.starts_with('.') || !name.contains(':')
 }
 
-/// True if both sides are the same.
+/// Compares both sides, prints the differences, and returns whether the trees are equal.
 fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, Fault> {
     let connection = args.connection.resolve(args.config.as_deref(), &args.property)?;
     let connect = |name: &String| -> Result<Option<Blocking>, Fault> {
@@ -122,7 +128,8 @@ fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, Fault> {
     let mut progress = Progress::on_terminal();
     let tmp = args.tmp.clone().unwrap_or_else(std::env::temp_dir);
     let mut side = |name: &str, log: &Option<PathBuf>, link: Option<&Blocking>| match link {
-        // Lives as long as both walks.
+        // A running ensemble is read during the merge, through a session that stays open until both sides are
+        // done.
         Some(_) => Ok(None),
         None => files::znodes(Path::new(name), log.as_deref(), tmp.clone(), &mut progress).map(Some),
     };
@@ -134,9 +141,11 @@ fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, Fault> {
     let forbidden = a.forbidden() + b.forbidden();
     [&link_a, &link_b].into_iter().flatten().for_each(Blocking::close);
     out.flush()?;
+    // Unreadable znodes could hide differences, so the result is an error even if none were found.
     if forbidden > 0 {
         return Err(Fault::Refused(format!(
-            "{forbidden} znodes may not be read: log in as somebody who may (super)"
+            "the ACLs of {forbidden} znodes deny reading them; authenticate as a user who can read all \
+             znodes, such as the superuser"
         )));
     }
     Ok(found.same())
@@ -146,11 +155,11 @@ fn either<'s>(files: Option<Sorted>, link: Option<&'s Blocking>) -> Result<Side<
     match (files, link) {
         (Some(sorted), _) => Ok(Side::Files(sorted)),
         (None, Some(link)) => Ok(Side::Live(Box::new(Walk::new(link, "/", Ask { data: true })))),
-        (None, None) => Err(Fault::Usage("name two sides".to_owned())),
+        (None, None) => Err(Fault::Usage("specify two trees to compare".to_owned())),
     }
 }
 
-/// What was found.
+/// Counts of znodes by comparison result. `differ` is a subset of `both`.
 #[derive(Default)]
 struct Found {
     both: u64,
@@ -165,7 +174,7 @@ impl Found {
     }
 }
 
-/// Goes through both sides at once.
+/// Merges the two sorted streams of znodes, and prints each difference and a summary.
 fn merge(
     args: &DiffArgs,
     a: &mut Side<'_>,
@@ -249,7 +258,8 @@ fn summary(args: &DiffArgs, f: &Found, out: &mut dyn Write) -> Result<(), Fault>
     } else {
         writeln!(
             out,
-            "{both} in both, {differ} of them differ; {only_a} only in the first, {only_b} only in the second"
+            "{both} znodes in both, {differ} of them differ; {only_a} only in the first, {only_b} only \
+             in the second"
         )?;
     }
     Ok(())

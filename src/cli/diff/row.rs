@@ -1,22 +1,21 @@
-//! A znode as it is compared, and the order in which znodes are.
+//! The summary of a znode that `oxkeeper diff` compares, and the order in which znodes are compared.
 //!
 //! # Invariants
 //!
-//! * The order is that of a walk: a znode comes right before what is below it. `/` sorts before every character
-//!   that a name may have.
+//! * The order matches a depth-first traversal of a live tree: each znode comes directly before its
+//!   descendants. To achieve this, `/` sorts before every character that a name may contain.
 
 use crate::types::{Acl, Id, Owner};
 use sha2::{Digest as _, Sha256};
 use std::cmp::Ordering;
 
-/// What kind a znode is; ephemeral ones with their session.
+/// The type of a znode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// Stays.
     Persistent,
-    /// Goes with this session.
+    /// An ephemeral znode, with the id of the session that owns it.
     Ephemeral(i64),
-    /// A container or a znode with a time to live: the protocol shows both as persistent.
+    /// A container or TTL znode. The client protocol reports both as persistent.
     Owned,
 }
 
@@ -30,18 +29,18 @@ impl From<Owner> for Kind {
     }
 }
 
-/// The fields of a stat that both files and clients have.
+/// The `Stat` fields that are available both from data files and through the client protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Numbers {
-    /// Created by this transaction.
+    /// The zxid of the transaction that created the znode.
     pub czxid: i64,
-    /// Last set by it.
+    /// The zxid of the last change to its data.
     pub mzxid: i64,
-    /// Children last changed by it.
+    /// The zxid of the last change to its list of children.
     pub pzxid: i64,
-    /// When it was created.
+    /// Creation time, in milliseconds since the Unix epoch.
     pub ctime: i64,
-    /// When it was last set.
+    /// Time of the last change to its data, in milliseconds since the Unix epoch.
     pub mtime: i64,
     /// Version of the data.
     pub version: i32,
@@ -49,22 +48,22 @@ pub struct Numbers {
     pub aversion: i32,
 }
 
-/// A znode.
+/// A znode with its data and ACL replaced by hashes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Row {
     pub path: String,
     pub kind: Kind,
-    /// Bytes of its data; -1 for null.
+    /// Length of the data in bytes, or -1 if the data is null.
     pub len: i64,
-    /// The beginning of the SHA-256 of its data.
+    /// The first 16 bytes of the SHA-256 hash of the data.
     pub data: [u8; 16],
-    /// The beginning of the SHA-256 of its ACL.
+    /// The first 16 bytes of the SHA-256 hash of the ACL.
     pub acl: [u8; 16],
     pub numbers: Numbers,
 }
 
 impl Row {
-    /// Of a znode.
+    /// Summarizes a znode by hashing its data and ACL.
     pub fn new(path: String, kind: Kind, data: Option<&[u8]>, acl: &[Acl], numbers: Numbers) -> Row {
         let len = data.map_or(-1, |d| i64::try_from(d.len()).unwrap_or(i64::MAX));
         Row {
@@ -77,16 +76,18 @@ impl Row {
         }
     }
 
-    /// Bytes that it costs in memory, about.
+    /// Returns the approximate memory use in bytes.
     pub fn cost(&self) -> usize {
         self.path.len() + size_of::<Row>() + 16
     }
 
-    /// What differs between two znodes of one path.
+    /// Returns the names of the fields in which two znodes with the same path differ. The `Stat` fields and
+    /// the owning session are compared only if `numbers` is set.
     pub fn differences(&self, other: &Row, numbers: bool) -> Vec<&'static str> {
         let n = |differs: bool| differs && numbers;
         let (a, b) = (&self.numbers, &other.numbers);
-        // A client does not see what owns a znode but a session.
+        // A client cannot distinguish container and TTL znodes from persistent ones, so compare only whether
+        // the znodes are ephemeral.
         let ephemeral = |k: Kind| matches!(k, Kind::Ephemeral(_));
         let kind = ephemeral(self.kind) != ephemeral(other.kind)
             || n(ephemeral(self.kind) && self.kind != other.kind);
@@ -110,7 +111,7 @@ fn short(sum: &[u8]) -> [u8; 16] {
     sum.first_chunk().copied().unwrap_or_default()
 }
 
-/// The list, with its order.
+/// Hashes an ACL. The order of the entries affects the result.
 fn acl_sum(acl: &[Acl]) -> [u8; 16] {
     let mut sha = Sha256::new();
     for Acl { perms, id: Id { scheme, id } } in acl {
@@ -123,15 +124,16 @@ fn acl_sum(acl: &[Acl]) -> [u8; 16] {
     short(sha.finalize().as_slice())
 }
 
-/// Compares paths in the order of a walk.
+/// Compares two paths in depth-first order.
 pub fn order(a: &str, b: &str) -> Ordering {
-    // The root's path is the empty one that all others go on from.
+    // Treat the root as the empty path, which is a prefix of every other path.
     let of = |path: &'_ str| if path == "/" { 0 } else { path.len() };
     let key = |c: u8| if c == b'/' { 0 } else { c };
     a.bytes().take(of(a)).map(key).cmp(b.bytes().take(of(b)).map(key))
 }
 
-/// Is the znode each server's own, or its counters: never compared?
+/// Returns whether the znode is maintained by the server itself, and is therefore never compared. This
+/// applies to the member list and the quota usage counters.
 pub fn is_own(path: &str) -> bool {
     path == "/zookeeper/config"
         || (path.starts_with("/zookeeper/quota/") && path.ends_with("/zookeeper_stats"))

@@ -1,9 +1,12 @@
-//! Brings znodes into the order of a walk, whatever their number: sorted runs in a temporary file, merged.
+//! An external merge sort that puts any number of znodes into depth-first order.
+//!
+//! Znodes are collected in memory up to `DIFF_RUN_BYTES`, then sorted and written to a temporary file as one
+//! run. The runs are merged as the result is read.
 //!
 //! # Invariants
 //!
-//! * Memory is one run and one znode of each run that was written.
-//! * Temporary files have no name: nobody else reads them, and they are gone when the process is.
+//! * Memory use is limited to one run, plus one znode and one read buffer for each run on disk.
+//! * Temporary files are unlinked as soon as they are created, so they disappear when the process exits.
 
 use super::row::{Kind, Numbers, Row, order};
 use crate::cli::fault::Fault;
@@ -15,7 +18,7 @@ use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// Collects znodes in any order.
+/// Collects znodes in any order and sorts them.
 pub struct Sorter {
     folder: PathBuf,
     rows: Vec<Row>,
@@ -25,12 +28,12 @@ pub struct Sorter {
 }
 
 impl Sorter {
-    /// With its temporary files in `folder`.
+    /// Creates a sorter that puts its temporary files in `folder`.
     pub fn new(folder: PathBuf) -> Sorter {
         Sorter { folder, rows: Vec::new(), bytes: 0, limit: DIFF_RUN_BYTES, runs: Vec::new() }
     }
 
-    /// Takes one.
+    /// Adds a znode. Writes a run to disk if the memory limit is reached.
     pub fn put(&mut self, row: Row) -> Result<(), Fault> {
         self.bytes += row.cost();
         self.rows.push(row);
@@ -41,7 +44,7 @@ impl Sorter {
         self.rows.sort_unstable_by(|a, b| order(&a.path, &b.path));
     }
 
-    /// Writes what is in memory as a run.
+    /// Sorts the znodes in memory and writes them to a new temporary file.
     fn spill(&mut self) -> Result<(), Fault> {
         self.sort();
         let file = unnamed(&self.folder)?;
@@ -57,7 +60,7 @@ impl Sorter {
         Ok(())
     }
 
-    /// All of them in order.
+    /// Returns a reader that yields all znodes in sorted order.
     pub fn finish(mut self) -> Result<Sorted, Fault> {
         let mut sorted = Sorted { folder: self.folder.clone(), runs: Vec::new(), heap: BinaryHeap::new() };
         if self.runs.is_empty() {
@@ -67,24 +70,25 @@ impl Sorter {
         }
         self.spill()?;
         for mut file in self.runs {
-            file.seek(SeekFrom::Start(0)).map_err(|e| Fault::io("cannot read from", &self.folder, &e))?;
+            file.seek(SeekFrom::Start(0)).map_err(|e| Fault::io("cannot read a temporary file in", &self.folder, &e))?;
             sorted.add(Run::File(BufReader::with_capacity(1 << 16, file)))?;
         }
         Ok(sorted)
     }
 }
 
-/// A file that has lost its name already.
+/// Creates a temporary file in `folder` and unlinks it, so that only the returned handle refers to it.
 fn unnamed(folder: &Path) -> Result<File, Fault> {
     let mut random = [0; 8];
-    getrandom::fill(&mut random).map_err(|e| Fault::Refused(format!("no random bytes: {e}")))?;
+    getrandom::fill(&mut random).map_err(|e| Fault::Refused(format!("cannot generate a random name for a temporary file: {e}")))?;
     let path = folder.join(format!(".oxkeeper-diff-{:016x}", u64::from_be_bytes(random)));
     let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path);
-    let file = file.map_err(|e| Fault::io("cannot make a temporary file", &path, &e))?;
+    let file = file.map_err(|e| Fault::io("cannot create the temporary file", &path, &e))?;
     std::fs::remove_file(&path).map_err(|e| Fault::io("cannot remove", &path, &e))?;
     Ok(file)
 }
 
+/// A sorted sequence of znodes.
 enum Run {
     Memory(std::vec::IntoIter<Row>),
     File(BufReader<File>),
@@ -99,7 +103,8 @@ impl Run {
     }
 }
 
-/// The first row of a run; the smallest path is the greatest of the heap.
+/// The next znode of a run, and the index of that run. The ordering is reversed, so that `BinaryHeap`, a
+/// max-heap, yields the smallest path first.
 struct Head(Row, usize);
 
 impl PartialEq for Head {
@@ -122,7 +127,7 @@ impl Ord for Head {
     }
 }
 
-/// Znodes in order.
+/// Yields znodes in sorted order by merging the runs.
 pub struct Sorted {
     folder: PathBuf,
     runs: Vec<Run>,
@@ -135,15 +140,16 @@ impl Sorted {
         self.pull(self.runs.len() - 1)
     }
 
+    /// Moves the next znode of the run with index `at` into the heap.
     fn pull(&mut self, at: usize) -> Result<(), Fault> {
         let next = self.runs.get_mut(at).map_or(Ok(None), Run::next);
-        if let Some(row) = next.map_err(|e| Fault::io("cannot read from", &self.folder, &e))? {
+        if let Some(row) = next.map_err(|e| Fault::io("cannot read a temporary file in", &self.folder, &e))? {
             self.heap.push(Head(row, at));
         }
         Ok(())
     }
 
-    /// The next one.
+    /// Returns the next znode, or `None` at the end.
     pub fn next(&mut self) -> Result<Option<Row>, Fault> {
         let Some(Head(row, at)) = self.heap.pop() else { return Ok(None) };
         self.pull(at)?;
@@ -184,6 +190,7 @@ fn decode(from: &mut dyn Read) -> io::Result<Option<Row>> {
         Ok(i64::from_be_bytes(bytes))
     };
     let (kind, owner, len) = (long()?, long()?, long()?);
+    // `version` and `aversion` were written as two adjacent `i32` values, and are read together as one `i64`.
     let (czxid, mzxid, pzxid, ctime, mtime, versions) =
         (long()?, long()?, long()?, long()?, long()?, long()?);
     let (mut data, mut acl) = ([0; 16], [0; 16]);
@@ -236,6 +243,6 @@ mod tests {
         assert_eq!(all.len(), 500);
         assert!(all.is_sorted_by(|a, b| order(&a.path, &b.path) == Ordering::Less));
         assert_eq!(sorted(5000), all);
-        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "no file has a name");
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "temporary files must be unlinked");
     }
 }

@@ -1,5 +1,7 @@
-//! `oxkeeper doctor acl <path> --as <principal>`: `oxkeeper acl can` in the form of a doctor's report, with a remedy
-//! for each common cause of a denial.
+//! `oxkeeper doctor acl <path> --as <principal>`, which explains what a znode's ACL allows a principal to do.
+//!
+//! It makes the same decisions as `oxkeeper acl can`, but presents them as a doctor report with a remedy for
+//! each common cause of a denial.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,32 +20,32 @@ use crate::cli::acl::text::{PERMISSIONS, letters, quoted, set_acl_argument, show
 use crate::cli::connection::ConnectionArgs;
 use crate::types::{Acl, Id, perms};
 
-/// Ids of the tree that are listed.
+/// Maximum number of distinct ACL ids to list.
 const LISTED: usize = 40;
 
-/// Explain the ACL of a znode for a principal, like oxkeeper acl can
+/// Explain what a znode's ACL allows a principal to do, like oxkeeper acl can
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor acl /hbase --as sasl:hbase --config /etc/oxkeeper/zoo.cfg")]
 pub struct AclArgs {
-    /// The znode
+    /// Path of the znode
     pub path: String,
-    /// Who: a principal, which the rules map, or scheme:id
+    /// Identity to check: a Kerberos principal, which is mapped by the name rules, or scheme:id
     #[arg(long = "as", value_name = "PRINCIPAL")]
     pub who: String,
-    /// Permissions that are needed
+    /// Permissions that the identity needs, as letters from cdrwa
     #[arg(long, default_value = "cdrwa")]
     pub need: String,
-    /// Where the server is, and as whom to look.
+    /// The server to connect to, and the credentials for reading the ACLs.
     #[command(flatten)]
     pub link: ConnectionArgs,
 }
 
-/// Looks.
+/// Checks the ACL and adds the results to `report`.
 ///
 /// # Errors
 ///
-/// The name rules cannot be read.
+/// Fails if the name mapping rules are invalid.
 pub fn run(
     args: &AclArgs,
     properties: &[String],
@@ -60,7 +62,8 @@ pub fn run(
             return Ok(());
         }
     };
-    // `skipACL` has a finding of its own, and must not hide what the ACL would deny.
+    // Evaluate the ACL as if it were enforced. `skipACL` is reported separately, and must not hide what the
+    // ACL would deny.
     let access = Access::new(held, here).enforced();
     let diagnosis = Diagnosis { path: &args.path, access: &access, list: &list };
     let lacks = diagnosis.bits(&args.need, report);
@@ -69,11 +72,11 @@ pub fn run(
     Ok(())
 }
 
-/// Switches that leave ACLs unchecked.
+/// Warns about settings that bypass ACL checks.
 fn ways_around(here: &DoctorContext, report: &mut Report) {
     let auth = &here.settings.auth;
     let set = [
-        (auth.skip_acl, "skipACL=yes: no ACL is checked"),
+        (auth.skip_acl, "skipACL=yes is set, so ACLs are not checked"),
         (auth.super_digest.is_some(), "DigestAuthenticationProvider.superDigest is set"),
     ];
     for (_, what) in set.iter().filter(|(set, _)| *set) {
@@ -81,7 +84,8 @@ fn ways_around(here: &DoctorContext, report: &mut Report) {
     }
 }
 
-/// The identity that is meant.
+/// Resolves the value of `--as` to an ACL id. Returns `None`, and adds a finding, if the server would refuse
+/// the principal.
 fn identity(who: &str, here: &DoctorContext, report: &mut Report) -> Result<Option<Id>, Usage> {
     match Subject::parse(who, here) {
         Ok(Subject { id, principal }) => {
@@ -100,6 +104,7 @@ fn identity(who: &str, here: &DoctorContext, report: &mut Report) -> Result<Opti
     }
 }
 
+/// Explains one identity's access to one znode.
 struct Diagnosis<'a> {
     path: &'a str,
     access: &'a Access,
@@ -107,7 +112,7 @@ struct Diagnosis<'a> {
 }
 
 impl Diagnosis<'_> {
-    /// Reports the verdict on each permission. Returns the bits that are needed and denied.
+    /// Reports whether each permission is granted. Returns the permission bits that are needed but denied.
     fn bits(&self, need: &str, report: &mut Report) -> i32 {
         for entry in self.list.chunks(1) {
             report.fact(format!("ACL of {}", self.path), shown(entry));
@@ -124,25 +129,33 @@ impl Diagnosis<'_> {
         lacks
     }
 
-    /// Why bits are lacking: the user under another form of its name, a fence, or simply not in the list.
+    /// Reports why the permissions in `lacks` are denied. The cause is one of: a YARN ResourceManager has
+    /// fenced the znode, the ACL lists the user under another form of the name, or the ACL does not grant
+    /// them to the user at all.
+    ///
+    /// Also reports an ACL that no client can change any more.
     fn reasons(&self, lacks: i32, report: &mut Report) {
         if !self.list.is_empty() && !somebody_rules(self.list) {
-            let what = format!("{}: no entry has a", self.path);
+            let what = format!("{}: no ACL entry grants the ADMIN permission (a)", self.path);
             report.find(Finding::error(Doc::NoAdmin, what).cure(
-                "on the server's host as root, with rescue.socket configured: oxkeeper rescue --session <0x...> \
-                 --minutes 5, then in that session setAcl; without it: restart once with skipACL=yes",
+                "if rescue.socket is configured, run as root on the server's host: oxkeeper rescue \
+                 --session <0x...> --minutes 5, then run setAcl in that session; otherwise restart the \
+                 server once with skipACL=yes and run setAcl",
             ));
         }
         if lacks == 0 {
             return;
         }
-        let what = format!("{}: {} lacks {}", self.path, self.access.id(), letters(lacks));
+        let what = format!("{}: {} lacks the permissions {}", self.path, self.access.id(), letters(lacks));
+        // The active ResourceManager fences its state store by granting exactly CREATE and DELETE to a digest
+        // id of its own.
         let fence = perms::CREATE | perms::DELETE;
         if lacks & fence != 0 && self.list.iter().any(|e| e.id.scheme == "digest" && e.perms == fence) {
-            let what = format!("{what}; c and d belong to the digest of the active ResourceManager alone");
+            let what = format!("{what}; only the digest id of the active ResourceManager has c and d");
             return report.find(Finding::error(Doc::Fencing, what).cure(format!(
-                "start the ResourceManager whose store this is; if it is gone for good, as its user with ADMIN: {} \
-                 (never deleteall without a dump: oxkeeper dump)",
+                "start the ResourceManager that owns this state store; if it no longer exists, run as \
+                 its user, who needs the ADMIN permission: {} (never run deleteall without saving the \
+                 data first: oxkeeper dump)",
                 self.grant(&[])
             )));
         }
@@ -152,16 +165,16 @@ impl Diagnosis<'_> {
                 Some(entry) => {
                     let what = format!("{what}; the ACL has {}", shown(std::slice::from_ref(entry)));
                     Finding::error(Doc::IdShape, what)
-                        .cure(format!("{grant}; or in zoo.cfg: {}", self.settings_for(entry)))
+                        .cure(format!("{grant}; or set in zoo.cfg: {}", self.settings_for(entry)))
                 }
                 None => {
-                    Finding::error(Reason::AclDenied, what).cure(format!("as somebody with ADMIN: {grant}"))
+                    Finding::error(Reason::AclDenied, what).cure(format!("as a user with the ADMIN permission, run: {grant}"))
                 }
             },
         );
     }
 
-    /// The settings that make the identity match `entry`.
+    /// Returns the `zoo.cfg` settings that would make the identity match `entry`.
     fn settings_for(&self, entry: &Acl) -> String {
         let mut keys = Vec::new();
         for (c, key) in
@@ -179,21 +192,24 @@ impl Diagnosis<'_> {
         keys.join(" and ")
     }
 
-    /// How to give the identity every permission, next to the entries of `kept`.
+    /// Returns a command that grants the identity all permissions and retains the entries in `kept`.
     fn grant(&self, kept: &[Acl]) -> String {
         let id = self.access.id();
         let mut list: Vec<Acl> = kept.iter().filter(|entry| entry.id != *id).cloned().collect();
         list.push(Acl { perms: perms::ALL, id: id.clone() });
+        // Some ACLs cannot be written as a `setAcl` argument, such as those with a digest id or an id that
+        // contains a comma.
         match set_acl_argument(&list) {
             Some(argument) => format!("setAcl {} {}", quoted(self.path), quoted(&argument)),
             None => {
-                format!("give {id} the permissions cdrwa on {} with a plan for oxkeeper acl apply", self.path)
+                format!("grant {id} the permissions cdrwa on {} by writing a plan for oxkeeper acl apply", self.path)
             }
         }
     }
 }
 
-/// Lists the most frequent ids at the top of the tree, and whether each matches the identity.
+/// Lists the most frequent ACL ids in the upper levels of the tree, and whether each one matches the
+/// identity.
 fn list_ids(access: &Access, link: &Link, report: &mut Report) {
     let mut seen: BTreeMap<Id, usize> = BTreeMap::new();
     let whole = link.walk("/", |_, list| {
@@ -208,6 +224,6 @@ fn list_ids(access: &Access, link: &Link, report: &mut Report) {
         report.fact(format!("id {}", id.to_string().escape_debug()), format!("{znodes} znodes, {matches}"));
     }
     if !whole {
-        report.fact("ids", "of the first znodes alone, the tree is larger");
+        report.fact("ids", "counted for the upper levels only, because the tree is too large to scan completely");
     }
 }

@@ -1,5 +1,7 @@
-//! `oxkeeper doctor acl-audit [prefix]`: `oxkeeper acl audit` in the form of a doctor's report, with a batch of
-//! commands that closes the open znodes. Nothing is set.
+//! `oxkeeper doctor acl-audit [prefix]`, which finds *open* znodes: those that any client may modify.
+//!
+//! It runs the same survey as `oxkeeper acl audit`, but presents the result as a doctor report with commands
+//! that restrict the open znodes. The commands are only printed, never run.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,32 +21,32 @@ use crate::limits::AUDIT_IDENTITIES;
 use crate::types::text::is_control;
 use crate::types::{Acl, Id, perms};
 
-/// Most znodes in a batch.
+/// Maximum number of znodes for which commands are printed.
 const BATCH: usize = 1000;
-/// Prefixes that are listed.
+/// Maximum number of top-level znodes for which the count of open znodes is listed.
 const WORST: usize = 10;
 
-/// Find znodes that anybody may change, like oxkeeper acl audit
+/// Find znodes that any client may modify, like oxkeeper acl audit
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor acl-audit --config /etc/oxkeeper/zoo.cfg")]
 pub struct AclAuditArgs {
-    /// Where to begin
+    /// Root of the subtree to audit
     #[arg(default_value = "/")]
     pub prefix: String,
-    /// Who shall own the open znodes: scheme:id [default: the id that owns most around them]
+    /// New owner for those znodes, as scheme:id [default: the most common owner in the subtree]
     #[arg(long)]
     pub owner: Option<String>,
-    /// Where the server is, and as whom to look.
+    /// The server to connect to, and the credentials for reading the ACLs.
     #[command(flatten)]
     pub link: ConnectionArgs,
 }
 
-/// Surveys the tree of a running server.
+/// Audits the ACLs on a running server and adds the results to `report`.
 ///
 /// # Errors
 ///
-/// `--owner` is no identity.
+/// Fails if `--owner` is not a valid identity.
 pub fn run(
     args: &AclAuditArgs,
     properties: &[String],
@@ -66,7 +68,7 @@ pub fn run(
     });
     match walked {
         Ok(0) => {}
-        Ok(forbidden) => report.fact("could not be read", format!("{forbidden}: log in as super to see all")),
+        Ok(forbidden) => report.fact("could not be read", format!("{forbidden} znodes; authenticate as the superuser to audit all of them")),
         Err(fault) => {
             report.find(Finding::error(Doc::ServerUnreachable, format!("{}: {fault}", link.server)))
         }
@@ -87,19 +89,22 @@ pub fn run(
     Ok(())
 }
 
-/// The znodes that anybody may change, and the owners of the znodes around them.
+/// The znodes that any client may modify, and the owners found in the audited subtree.
 #[derive(Default)]
 struct OpenZnodes {
     count: u64,
-    /// The first [`BATCH`] of them.
+    /// The first `MAX_BATCH_ZNODES` open znodes, with their ACLs.
     first: Vec<(String, Vec<Acl>)>,
+    /// The number of open znodes under each top-level znode.
     by_prefix: BTreeMap<String, u64>,
+    /// The number of ACL entries that grant each id all permissions.
     owners: BTreeMap<Id, u64>,
 }
 
 impl OpenZnodes {
     fn add(&mut self, path: &str, acl: &[Acl]) {
-        // A network is no owner: it may be wide enough to leave the tree open.
+        // Never suggest an `ip` id as the owner, because its address range may be wide enough to leave the
+        // tree open.
         for entry in acl.iter().filter(|entry| entry.perms == perms::ALL && entry.id.scheme != "ip") {
             let alone = std::slice::from_ref(entry);
             if !is_open(alone) && set_acl_argument(alone).is_some() {
@@ -115,6 +120,7 @@ impl OpenZnodes {
         }
     }
 
+    /// Returns the most common owner, or a placeholder if none was found.
     fn usual_owner(&self) -> Id {
         let usual = self.owners.iter().max_by_key(|(_, count)| **count);
         usual.map_or_else(|| Id::new("sasl", "<owner>"), |(owner, _)| owner.clone())
@@ -129,25 +135,28 @@ impl OpenZnodes {
         let examples: Vec<&str> = self.first.iter().take(3).map(|(path, _)| path.as_str()).collect();
         let what = format!("{} of {znodes} znodes, such as {}", self.count, examples.join(" "));
         let cure = format!(
-            "look with the dry run below, check that {owner} is the right owner (--owner), then run its setAcl lines"
+            "review the current ACLs with the dry run below, check that {owner} is the right owner \
+             (change it with --owner), then run the setAcl commands"
         );
         report.find(Finding::error(Doc::WorldWritable, what).cure(cure));
     }
 
+    /// Adds the commands that show and then restrict the ACLs of the open znodes.
     fn paste_batch(&self, prefix: &str, server: &str, owner: &Id, report: &mut Report) {
         let server = quoted(server);
         let batch: Vec<(String, String)> = self
             .first
             .iter()
-            // The report replaces such characters, so the command would name another znode.
+            // The report replaces control characters, so the printed command would refer to a different
+            // znode.
             .filter(|(path, _)| !path.contains(is_control))
             .filter_map(|(path, acl)| Some((quoted(path), quoted(&set_acl_argument(&closed(acl, owner))?))))
             .collect();
-        report.paste("# dry run: what is there now");
+        report.paste("# dry run: show the current ACLs");
         for (path, _) in &batch {
             report.paste(format!("oxkeeper shell -server {server} getAcl {path}"));
         }
-        report.paste("# the batch: everybody may still read");
+        report.paste("# restrict the ACLs; existing read access is kept");
         for (path, acl) in &batch {
             report.paste(format!("oxkeeper shell -server {server} setAcl {path} {acl}"));
         }
@@ -157,7 +166,8 @@ impl OpenZnodes {
             let owner = quoted(&format!("{owner}{hash}"));
             let prefix = quoted(prefix);
             report.paste(format!(
-                "# {left} more need a plan: they are beyond the first {BATCH}, or have a digest, an id with a comma or a control character"
+                "# {left} more znodes need a plan, because they exceed the limit of {BATCH} or involve \
+                 a digest id, an id with a comma, or a control character"
             ));
             report.paste(format!(
                 "oxkeeper acl audit {prefix} --server {server} --owner {owner} --plan close.jsonl"
@@ -167,7 +177,7 @@ impl OpenZnodes {
     }
 }
 
-/// Counts `key`, unless it is new and the table is full.
+/// Increments the count for `key`. A new key is ignored once the map is full, which bounds memory use.
 fn count_bounded<K: Ord>(counts: &mut BTreeMap<K, u64>, key: K) {
     if counts.len() < AUDIT_IDENTITIES || counts.contains_key(&key) {
         *counts.entry(key).or_default() += 1;

@@ -1,9 +1,8 @@
-//! `oxkeeper doctor client <connect string>`: which service each kind of client would ask a ticket for.
+//! `oxkeeper doctor client <connect string>`, which shows the service principal that each kind of client
+//! would request a ticket for, and checks it against the keytab and the KDC.
 //!
-//! # Invariants
-//!
-//! * Names are built as Java's client (`SaslServerPrincipal`), the C client and kazoo (libkrb5's host-based names)
-//!   build them.
+//! The principal is derived in the same way as in the real clients. The Java client uses
+//! `SaslServerPrincipal`. The C client and kazoo use libkrb5's host-based service names.
 
 use std::net::{IpAddr, TcpStream};
 use std::path::PathBuf;
@@ -22,28 +21,28 @@ use crate::client::{ConnectString, HostPort};
 use crate::kerberos::initiator::ServiceRule;
 use crate::kerberos::{kdc::addresses, keytab, krb5_ffi, resolver};
 
-/// Longest wait for a name or a connection.
+/// Timeout for a DNS lookup or a connection attempt.
 const LIMIT: Duration = Duration::from_secs(2);
-/// Servers of a connect string that are looked at.
+/// Maximum number of servers in a connect string to check.
 const MOST: usize = 9;
 
-/// Show for which service the Java, C and kazoo clients would request a ticket
+/// Show which service principal the Java, C and kazoo clients would request a ticket for
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor client zk1:2181,zk2:2181")]
 pub struct ClientArgs {
     /// Connect string: host:port,host:port/chroot
     pub servers: String,
-    /// Keytab of the servers, to compare with [default: that of the server's configuration]
+    /// Server keytab to compare the principals with [default: the keytab in the server's configuration]
     #[arg(long)]
     pub keytab: Option<PathBuf>,
 }
 
-/// Looks.
+/// Checks each server in the connect string and adds the results to `report`.
 ///
 /// # Errors
 ///
-/// The connect string cannot be read.
+/// Fails if the connect string is invalid.
 pub fn run(
     args: &ClientArgs,
     properties: &[String],
@@ -58,9 +57,9 @@ pub fn run(
     let held = held.map(|keytab: keytab::Keytab| keytab.principals());
     let kdc = kdcs::find(here, realm);
     if kdc.is_none() && kdcs::by_dns(here, realm) {
-        report.fact("names at the KDC", "not compared: DNS names the KDCs");
+        report.fact("names at the KDC", "not checked: the KDCs are located through DNS");
     } else if kdc.is_none() {
-        let what = format!("names are not compared with the KDC: none of {realm} answers");
+        let what = format!("the principals were not checked against the KDC, because no KDC of {realm} answers");
         report.find(Finding::warning(Doc::KdcUnreachable, what).cure("oxkeeper doctor kerberos"));
     }
     let rule = rule(properties);
@@ -70,7 +69,7 @@ pub fn run(
     Ok(())
 }
 
-/// What a Java client was told by properties.
+/// Builds the Java client's rule for the service principal from the `-D` properties.
 fn rule(properties: &[String]) -> ServiceRule {
     let of = |name: &str| {
         let found = properties.iter().filter_map(|p| p.split_once('=')).find(|(n, _)| *n == name);
@@ -85,9 +84,11 @@ fn rule(properties: &[String]) -> ServiceRule {
     }
 }
 
+/// Checks the service principals that clients would use for one server.
 struct Look<'a> {
     server: &'a HostPort,
     realm: &'a str,
+    /// The principals in the server's keytab, if it could be read.
     held: Option<&'a [String]>,
     kdc: Option<Kdc>,
     rule: &'a ServiceRule,
@@ -110,7 +111,7 @@ impl Look<'_> {
                 report.find(Finding::error(Doc::ServerUnreachable, format!("{}: {why}", self.server)));
             }
         }
-        // Java asks for the address's own name, whatever krb5.conf says.
+        // The Java client does a reverse lookup of the address, regardless of the settings in `krb5.conf`.
         let java = address.and_then(|a| bounded(move || resolver::name_of(a)));
         let realm_of = |host: &str| self.here.krb5.realm_of(host).unwrap_or(self.realm).to_owned();
         let java = self.rule.name(host, java.as_deref(), realm_of);
@@ -124,28 +125,30 @@ impl Look<'_> {
         }
     }
 
+    /// Adds a finding if the keytab or the KDC lacks the principal `name` that `clients` would request.
     fn judge(&self, clients: &str, name: &str, report: &mut Report) {
         let (local, realm) = name.rsplit_once('@').unwrap_or((name, self.realm));
         let held = self.held.map(|held| held.iter().any(|h| h == name));
         let known = self.kdc.and_then(|kdc| kdc.knows(local, realm));
         let what = match (held, known) {
             (Some(false), _) => {
-                format!("{}: {clients} clients ask for {name}, which is not in the keytab", self.server)
+                format!("{}: {clients} clients request a ticket for {name}, which is not in the keytab", self.server)
             }
             (None, Some(false)) => format!(
-                "{}: {clients} clients ask for {name}, which the KDC does not know (Server not found in Kerberos \
-                 database)",
+                "{}: {clients} clients request a ticket for {name}, which the KDC does not know (Server \
+                 not found in Kerberos database)",
                 self.server
             ),
             (Some(true), Some(false)) => {
-                format!("{}: the keytab has {name}, and the KDC does not know it", self.server)
+                format!("{}: the keytab contains {name}, but the KDC does not know that principal", self.server)
             }
             _ => return,
         };
         let finding = Finding::error(Reason::KrbWrongService, what);
         report.find(match (self.better(), clients) {
             (None, _) => finding.cure(format!(
-                "at the KDC: kadmin.local -q 'addprinc -randkey {name}' and ktadd it to the server's keytab"
+                "on the KDC, run kadmin.local -q 'addprinc -randkey {name}', then add the principal to \
+                 the server's keytab with ktadd"
             )),
             (Some(better), "Java") => finding.cure(format!("-Dzookeeper.server.principal={better}")),
             (Some(better), _) => {
@@ -155,14 +158,16 @@ impl Look<'_> {
                     Err(_) => "<address>".to_owned(),
                 };
                 finding.cure(format!(
-                    "connect to {host} (in /etc/hosts: {address} {host}; krb5.conf: dns_canonicalize_hostname = \
-                     false), or ktadd -norandkey {name} to the server's keytab"
+                    "connect to {host} (add to /etc/hosts: {address} {host}; set in krb5.conf: \
+                     dns_canonicalize_hostname = false), or add the principal to the server's keytab \
+                     with ktadd -norandkey {name}"
                 ))
             }
         });
     }
 
-    /// The service's real name: of the keytab, or what FusionInsight and MRS call it.
+    /// Returns the principal that the server probably uses. This is the first `zookeeper/` principal in the
+    /// keytab, or else the conventional name on FusionInsight and MRS if the KDC knows it.
     fn better(&self) -> Option<String> {
         let of_service = |name: &&String| name.starts_with("zookeeper/");
         if let Some(name) = self.held.and_then(|held| held.iter().find(of_service)) {
@@ -174,11 +179,11 @@ impl Look<'_> {
     }
 }
 
-/// What the resolver says within the limit.
+/// Runs a blocking DNS lookup on its own thread, and returns `None` if it does not finish within `TIMEOUT`.
 fn bounded(ask: impl FnOnce() -> Option<String> + Send + 'static) -> Option<String> {
     let (sender, receiver) = std::sync::mpsc::channel();
     let resolver = std::thread::Builder::new().name("resolver".to_owned());
-    // Nobody listens any more if this took too long.
+    // Sending fails if the caller has already timed out, which is harmless.
     resolver.spawn(move || drop(sender.send(ask()))).ok()?;
     receiver.recv_timeout(LIMIT).ok().flatten()
 }

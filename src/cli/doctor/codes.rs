@@ -1,28 +1,29 @@
-//! Codes of what doctor finds where no refusal of the server has one: each with cause and cure, in one table.
+//! The codes of `oxkeeper doctor` findings, each with its cause and default remedy.
 //!
-//! Where a finding is what the server refuses a login for, its code is the refusal's
-//! ([`Reason`](crate::auth::reason::Reason)), so that a log line and doctor's answer lead to one another.
+//! If a problem makes the server refuse a client, the finding reuses the server's code
+//! ([`Reason`](crate::auth::reason::Reason)), so that an operator can match log lines with findings. The
+//! table in this module defines the codes for all other problems.
 //!
 //! # Invariants
 //!
-//! * A code, once released, keeps its name and its meaning.
+//! * Once a code has been released, its name and meaning do not change.
 
 use crate::auth::reason::Reason;
 
 macro_rules! codes {
     ($($name:ident $code:literal $cause:literal, $cure:literal;)*) => {
-        /// What doctor knows beyond the reasons of refusals.
+        /// The codes for problems that have no corresponding refusal reason in the server.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
         pub enum Doc {
             $(#[doc = $cause] $name,)*
         }
 
         impl Doc {
-            /// Every code.
+            /// All codes.
             #[cfg(test)]
             pub const ALL: &[Doc] = &[$(Doc::$name),*];
 
-            /// Code, cause and cure.
+            /// Returns the code, the cause and the remedy.
             pub const fn text(self) -> (&'static str, &'static str, &'static str) {
                 match self {
                     $(Doc::$name => ($code, $cause, $cure),)*
@@ -33,62 +34,168 @@ macro_rules! codes {
 }
 
 codes! {
-    Config "DOC_CONFIG" "no server starts from this configuration", "oxkeeper check <zoo.cfg>";
-    Krb5Conf "DOC_KRB5_CONF" "krb5.conf cannot be read as it is meant", "correct the file, or name the right one: -Djava.security.krb5.conf=<path> (Java), KRB5_CONFIG=<path> (C, kazoo)";
-    NoRealm "DOC_NO_REALM" "krb5.conf names no default realm", "add default_realm = <REALM> to [libdefaults] of krb5.conf";
-    NoKdc "DOC_NO_KDC" "krb5.conf names no KDC for the realm", "add the realm to [realms] of krb5.conf with kdc = <host>:88 (FusionInsight and MRS: <host>:21732)";
-    KdcHost "DOC_KDC_HOST" "the KDC's host name has no address here", "correct the host in [realms] of krb5.conf, or add it to /etc/hosts";
-    KdcUnreachable "DOC_KDC_UNREACHABLE" "no KDC of the realm answers", "check that the KDC runs, its port in krb5.conf (FusionInsight and MRS: 21732) and the firewall";
-    KdcSome "DOC_KDC_SOME" "one of several KDCs does not answer, or a KDC answers by UDP alone", "start it, open the firewall, or remove it from krb5.conf";
-    UdpLost "DOC_UDP_LOST" "the KDC answers by TCP and not by UDP, which is tried first", "add udp_preference_limit = 1 to [libdefaults] of krb5.conf, so that TCP is used";
-    KeytabStale "DOC_KEYTAB_STALE" "the password was changed after the keytab was exported: the KDC refuses its key at login (kinit: pre-authentication failed)", "export the keytab again";
-    KeyExpired "DOC_KEY_EXPIRED" "password or key of the principal has expired at the KDC", "change the password and export the keytab again; for jobs use a machine-machine user, which does not expire";
-    KeyExpires "DOC_KEY_EXPIRES" "password or key of the principal ends soon, and the keytab with it", "change the password and export the keytab again before that; for jobs use a machine-machine user, which does not expire";
-    PrincipalUnknown "DOC_PRINCIPAL_UNKNOWN" "the KDC does not know the principal", "compare name, case and realm with the KDC's list: kadmin listprincs";
-    PrincipalLocked "DOC_PRINCIPAL_LOCKED" "the principal is locked or disabled at the KDC", "unlock it: kadmin modprinc -unlock +allow_tix <principal>";
-    KdcRefuses "DOC_KDC_REFUSES" "the KDC refuses the principal for another reason", "look into the KDC's log for this principal";
-    WeakKeys "DOC_WEAK_KEYS" "a principal of the keytab has only keys of types that current Java and Kerberos releases refuse", "create AES keys (Active Directory: msDS-SupportedEncryptionTypes) and export the keytab again";
-    FileOpen "DOC_FILE_OPEN" "others can read a file with keys", "chmod 600 <file>";
-    HostName "DOC_HOST_NAME" "the host part of the principal is not what clients ask for", "write the host's full name in lower case";
-    NoTicket "DOC_NO_TICKET" "the ticket cache has no live ticket", "kinit <principal>";
-    NotRenewable "DOC_NOT_RENEWABLE" "the ticket cannot be renewed: the principal's or the realm's greatest renewable life is 0, or kinit did not ask", "kinit -r 7d <principal>";
-    JaasFile "DOC_JAAS_FILE" "the JAAS file cannot be read", "name the right file: -Djava.security.auth.login.config=<path>";
-    JaasSection "DOC_JAAS_SECTION" "the JAAS file lacks the section; a Java client then goes on without a login", "add the section, or name another: -Dzookeeper.sasl.clientconfig=<name> (client), sasl.serverconfig=<name> (server)";
-    JaasModule "DOC_JAAS_MODULE" "the section's login module cannot be used", "use com.sun.security.auth.module.Krb5LoginModule or org.apache.zookeeper.server.auth.DigestLoginModule";
-    JaasPrincipal "DOC_JAAS_PRINCIPAL" "the login module has a keytab and no principal", "add principal=\"<name>@<REALM>\" to the login module";
-    JaasKeytab "DOC_JAAS_KEYTAB" "a server's login module has no keytab", "add useKeyTab=true keyTab=\"<path>\" storeKey=true";
-    JaasKinit "DOC_JAAS_KINIT" "with useTicketCache=true a Java client renews by running kinit -R and gives up for good when that fails", "useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"<name>@<REALM>\"";
-    JaasIbm "DOC_JAAS_IBM" "IBM's Java has a login module and options of its own", "use the section that doctor prints";
-    JaasSun "DOC_JAAS_SUN" "this Java lacks IBM's login module and its options", "use the section that doctor prints";
-    ServerNoHost "DOC_SERVER_NO_HOST" "a server principal without /host: Java servers start without SASL then and clients see AuthFailed", "use zookeeper/<host>@<REALM>; Oxkeeper takes the name as it is";
-    ReplayOff "DOC_REPLAY_OFF" "the replay cache of this machine's Kerberos programs is switched off", "remove KRB5RCACHETYPE, KRB5RCACHENAME and sun.security.krb5.rcache; Oxkeeper's own is always on and costs no fsync";
-    ServerUnreachable "DOC_SERVER_UNREACHABLE" "no server answers at the address", "check address, port and firewall";
-    ServerRefused "DOC_SERVER_REFUSED" "the server does not let this client look", "log in: --keytab and --principal, --ccache, or --user";
-    NoNode "DOC_NO_NODE" "there is no such znode", "create it, or correct the path; a chroot stands in front of it";
-    IdShape "DOC_ID_SHAPE" "the ACL holds this user under another form of its name: rules, removed host or realm have changed", "setAcl with the present form, or set the mapping back";
-    Fencing "DOC_FENCING" "the ACL is a ResourceManager's fence: creating and deleting belong to the digest of the one that is active, by design", "start the ResourceManager that holds the store; it rewrites the ACL by itself if it has ADMIN (a)";
-    NoAdmin "DOC_NO_ADMIN" "nobody holds ADMIN on this znode, so that nobody can change its ACL", "on the server's host, as root: oxkeeper rescue --session <id> (needs rescue.socket)";
-    SuperSet "DOC_SUPER_SET" "a way around all ACLs is switched on", "remove it from the configuration and restart";
-    WorldWritable "DOC_WORLD_WRITABLE" "anybody may change these znodes; ACLs are not inherited", "run the batch that doctor prints";
-    TicketEnded "DOC_TICKET_ENDED" "a session outlives its ticket: its client needs a newer one when it reconnects", "nothing if the client renews its tickets; else give it a keytab: useKeyTab=true, useTicketCache=false";
-    Stranger "DOC_STRANGER" "a session without a SASL login: the client has no usable Client section and went on silently", "oxkeeper doctor jaas <the client's JAAS file>";
-    Replays "DOC_REPLAYS" "logins were refused as replays", "one keytab on cloned machines or many processes at once: give each its own principal; the cache stays on";
-    TlsOff "DOC_TLS_OFF" "no client port has TLS", "set secureClientPort and ssl.keyStore.location";
-    TlsEnds "DOC_TLS_ENDS" "a certificate ends soon", "renew it; a new file is taken without a restart";
-    TlsStore "DOC_TLS_STORE" "a key or trust store cannot be used", "check path, type and password of the store";
+    Config "DOC_CONFIG"
+        "the configuration has errors, so a server cannot start with it",
+        "oxkeeper check <zoo.cfg>";
+    Krb5Conf "DOC_KRB5_CONF"
+        "krb5.conf cannot be read or parsed completely",
+        "correct the file, or select the right one with -Djava.security.krb5.conf=<path> (Java) or \
+         KRB5_CONFIG=<path> (C, kazoo)";
+    NoRealm "DOC_NO_REALM"
+        "krb5.conf does not set a default realm",
+        "add default_realm = <REALM> to [libdefaults] of krb5.conf";
+    NoKdc "DOC_NO_KDC"
+        "krb5.conf does not list a KDC for the realm",
+        "add the realm to [realms] of krb5.conf with kdc = <host>:88 (FusionInsight and MRS: <host>:21732)";
+    KdcHost "DOC_KDC_HOST"
+        "the KDC's host name cannot be resolved on this machine",
+        "correct the host in [realms] of krb5.conf, or add it to /etc/hosts";
+    KdcUnreachable "DOC_KDC_UNREACHABLE"
+        "no KDC of the realm answers",
+        "check that the KDC is running, that krb5.conf has the right port (FusionInsight and MRS: 21732), \
+         and that no firewall blocks it";
+    KdcSome "DOC_KDC_SOME"
+        "one of several KDCs does not answer, or a KDC answers only over UDP",
+        "start the KDC, open its port in the firewall, or remove it from krb5.conf";
+    UdpLost "DOC_UDP_LOST"
+        "the KDC answers over TCP but not over UDP, which clients try first",
+        "add udp_preference_limit = 1 to [libdefaults] of krb5.conf, so that TCP is used";
+    KeytabStale "DOC_KEYTAB_STALE"
+        "the password was changed after the keytab was exported, so the KDC rejects the key in the keytab \
+         (kinit: pre-authentication failed)",
+        "export the keytab again";
+    KeyExpired "DOC_KEY_EXPIRED"
+        "the principal's password or key has expired at the KDC",
+        "change the password and export the keytab again; for jobs, use a service account whose password \
+         does not expire (FusionInsight and MRS: a machine-machine user)";
+    KeyExpires "DOC_KEY_EXPIRES"
+        "the principal's password or key expires soon, and the keytab will then stop working",
+        "change the password and export the keytab again before it expires; for jobs, use a service \
+         account whose password does not expire (FusionInsight and MRS: a machine-machine user)";
+    PrincipalUnknown "DOC_PRINCIPAL_UNKNOWN"
+        "the KDC does not know the principal",
+        "compare the spelling, case and realm of the principal with the output of kadmin listprincs";
+    PrincipalLocked "DOC_PRINCIPAL_LOCKED"
+        "the principal is locked or disabled at the KDC",
+        "unlock it: kadmin modprinc -unlock +allow_tix <principal>";
+    KdcRefuses "DOC_KDC_REFUSES"
+        "the KDC refuses the principal for another reason",
+        "search the KDC's log for this principal";
+    WeakKeys "DOC_WEAK_KEYS"
+        "all keys of a principal in the keytab use encryption types that current Java and Kerberos \
+         releases reject",
+        "create AES keys (Active Directory: msDS-SupportedEncryptionTypes) and export the keytab again";
+    FileOpen "DOC_FILE_OPEN"
+        "other users can read a file that contains keys",
+        "chmod 600 <file>";
+    HostName "DOC_HOST_NAME"
+        "the host part of the principal differs from the one that clients request",
+        "use the fully qualified host name in lower case";
+    NoTicket "DOC_NO_TICKET"
+        "the ticket cache has no valid ticket",
+        "kinit <principal>";
+    NotRenewable "DOC_NOT_RENEWABLE"
+        "the ticket cannot be renewed: the maximum renewable lifetime of the principal or realm is 0, or \
+         kinit did not request a renewable ticket",
+        "kinit -r 7d <principal>";
+    JaasFile "DOC_JAAS_FILE"
+        "the JAAS file cannot be read",
+        "select the right file with -Djava.security.auth.login.config=<path>";
+    JaasSection "DOC_JAAS_SECTION"
+        "the JAAS file does not contain the required section; a Java client then continues without \
+         authenticating",
+        "add the section, or select another one with -Dzookeeper.sasl.clientconfig=<name> (client) or \
+         sasl.serverconfig=<name> (server)";
+    JaasModule "DOC_JAAS_MODULE"
+        "the section's login module cannot be used",
+        "use com.sun.security.auth.module.Krb5LoginModule or \
+         org.apache.zookeeper.server.auth.DigestLoginModule";
+    JaasPrincipal "DOC_JAAS_PRINCIPAL"
+        "the login module sets a keytab but no principal",
+        "add principal=\"<name>@<REALM>\" to the login module";
+    JaasKeytab "DOC_JAAS_KEYTAB"
+        "a server's login module has no keytab",
+        "add useKeyTab=true keyTab=\"<path>\" storeKey=true";
+    JaasKinit "DOC_JAAS_KINIT"
+        "with useTicketCache=true, a Java client renews its ticket by running kinit -R, and stops renewing \
+         permanently if that fails",
+        "useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"<name>@<REALM>\"";
+    JaasIbm "DOC_JAAS_IBM"
+        "IBM Java uses a different login module with different options",
+        "use the section printed at the end of the doctor report";
+    JaasSun "DOC_JAAS_SUN"
+        "Oracle Java and OpenJDK do not support IBM's login module or its options",
+        "use the section printed at the end of the doctor report";
+    ServerNoHost "DOC_SERVER_NO_HOST"
+        "the server principal has no /host part; a Java server then starts without SASL, and its clients \
+         get AuthFailed",
+        "use zookeeper/<host>@<REALM>; Oxkeeper itself also accepts a principal without a host";
+    ReplayOff "DOC_REPLAY_OFF"
+        "the Kerberos replay cache is disabled for programs on this machine",
+        "remove KRB5RCACHETYPE, KRB5RCACHENAME and sun.security.krb5.rcache; Oxkeeper's own replay cache \
+         is always enabled and needs no fsync";
+    ServerUnreachable "DOC_SERVER_UNREACHABLE"
+        "no server answers at the address",
+        "check the address, the port and the firewall";
+    ServerRefused "DOC_SERVER_REFUSED"
+        "this command could not authenticate, or is not allowed to read the data",
+        "authenticate with --keytab and --principal, with --ccache, or with --user";
+    NoNode "DOC_NO_NODE"
+        "the znode does not exist",
+        "create the znode or correct the path; a chroot in the connect string is prepended to the path";
+    IdShape "DOC_ID_SHAPE"
+        "the ACL lists this user under another form of the name, because the mapping rules or the settings \
+         that remove the host or realm have changed",
+        "run setAcl with the current form of the name, or restore the previous mapping";
+    Fencing "DOC_FENCING"
+        "a YARN ResourceManager has fenced this znode: by design, only the digest id of the active \
+         ResourceManager may create and delete children",
+        "start the ResourceManager that owns the state store; it rewrites the ACL automatically if it has \
+         the ADMIN permission (a)";
+    NoAdmin "DOC_NO_ADMIN"
+        "no identity has the ADMIN permission on this znode, so its ACL cannot be changed",
+        "run as root on the server's host: oxkeeper rescue --session <id> (requires rescue.socket)";
+    SuperSet "DOC_SUPER_SET"
+        "a setting that bypasses all ACLs is enabled",
+        "remove the setting from the configuration and restart the server";
+    WorldWritable "DOC_WORLD_WRITABLE"
+        "any client may modify these znodes; they do not inherit the ACL of their parent",
+        "run the commands printed at the end of the doctor report";
+    TicketEnded "DOC_TICKET_ENDED"
+        "the ticket that a session authenticated with has expired, so the client will need a new ticket \
+         when it reconnects",
+        "no action is needed if the client renews its tickets; otherwise give it a keytab: useKeyTab=true, \
+         useTicketCache=false";
+    Stranger "DOC_STRANGER"
+        "a session has not authenticated with SASL: its client has no usable Client section and silently \
+         continued without authenticating",
+        "oxkeeper doctor jaas <the client's JAAS file>";
+    Replays "DOC_REPLAYS"
+        "authentication attempts were refused as replays",
+        "if cloned machines or many concurrent processes share one keytab, give each its own principal; \
+         keep the replay cache enabled";
+    TlsOff "DOC_TLS_OFF"
+        "TLS is not enabled on any client port",
+        "set secureClientPort and ssl.keyStore.location";
+    TlsEnds "DOC_TLS_ENDS"
+        "a certificate expires soon",
+        "renew the certificate; the server loads the new file without a restart";
+    TlsStore "DOC_TLS_STORE"
+        "a key store or trust store cannot be used",
+        "check the path, type and password of the store";
 }
 
-/// A code, whichever table it stands in.
+/// The code of a finding, from either of the two tables.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Code {
-    /// What the server would refuse a login for.
+    /// A reason for which the server would refuse a client.
     Refusal(Reason),
-    /// Everything else.
+    /// Any other problem.
     Doc(Doc),
 }
 
 impl Code {
-    /// Its name.
+    /// Returns the stable name of the code, such as `DOC_NO_KDC`.
     pub const fn name(self) -> &'static str {
         match self {
             Code::Refusal(reason) => reason.code(),
@@ -96,7 +203,7 @@ impl Code {
         }
     }
 
-    /// What is the matter.
+    /// Returns a one-sentence description of the problem.
     pub const fn cause(self) -> &'static str {
         match self {
             Code::Refusal(reason) => reason.cause(),
@@ -104,7 +211,7 @@ impl Code {
         }
     }
 
-    /// What to do where nothing more exact is known.
+    /// Returns the default remedy, which is used if the finding has no more specific one.
     pub const fn cure(self) -> &'static str {
         match self {
             Code::Refusal(reason) => reason.cure(),

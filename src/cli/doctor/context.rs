@@ -1,8 +1,8 @@
-//! What a look starts from: the server's configuration, if one is named, and the krb5.conf that counts.
+//! The state shared by all doctor checks: the server's configuration, if one was given, and the `krb5.conf`
+//! in effect.
 //!
-//! # Invariants
-//!
-//! * Which krb5.conf is read is decided as libkrb5 and Java decide it, and the reason is kept.
+//! `krb5.conf` is selected by the same rules that libkrb5 and Java use. The reason for the choice is kept so
+//! that the report can show it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -18,31 +18,33 @@ use crate::config::{Loaded, Settings, Severity};
 use crate::kerberos::keytab_of;
 use crate::kerberos::krb5_conf::{DEFAULT_PATH, Krb5Conf};
 
-/// The property that names krb5.conf to Java.
+/// The system property that selects `krb5.conf` in Java.
 const JAVA_KRB5_CONF: &str = "java.security.krb5.conf";
 
-/// Configuration and krb5.conf.
+/// The server configuration and the Kerberos configuration that the checks use.
 pub struct DoctorContext {
-    /// zoo.cfg, if one is named.
+    /// The path of `zoo.cfg`, if one was given.
     pub config: Option<PathBuf>,
-    /// Its settings, or the defaults with the properties of the command line.
+    /// The settings from `zoo.cfg`. Without that file, the defaults combined with the `-D` properties.
     pub settings: Settings,
-    /// krb5.conf.
+    /// The parsed `krb5.conf`.
     pub krb5: Krb5Conf,
-    /// The files that are asked for.
+    /// The paths from which `krb5.conf` was to be read. They may not exist.
     pub krb5_paths: Vec<PathBuf>,
-    /// Why these.
+    /// Why those paths were chosen, for the report.
     pub krb5_why: String,
-    /// KDCs that were looked for, by realm: a dead one costs its time limit once.
+    /// The result of each KDC search, by realm. It is cached so that an unreachable KDC costs its timeout
+    /// only once.
     pub found: RefCell<BTreeMap<String, Option<Kdc>>>,
-    /// Why no server starts from the configuration.
+    /// The first error in the configuration, if it is invalid.
     refused: Option<String>,
 }
 
 impl DoctorContext {
-    /// Reads what is named.
+    /// Loads the configuration and `krb5.conf`. Errors are kept, to be reported later as findings.
     pub fn new(config: Option<PathBuf>, property: &[String], krb5_conf: Option<PathBuf>) -> DoctorContext {
-        // Without a zoo.cfg the properties alone count: any port and directory make a configuration.
+        // Without a `zoo.cfg`, only the properties matter. A dummy port and data directory are enough to form
+        // a valid configuration.
         let words = match &config {
             Some(path) => vec![path.clone().into_os_string()],
             None => ["1", "/nonexistent"].map(OsString::from).to_vec(),
@@ -56,24 +58,25 @@ impl DoctorContext {
         DoctorContext { config, settings, krb5, krb5_paths, krb5_why, found: RefCell::default(), refused }
     }
 
-    /// Makes libkrb5 read the same file; for the start of the process.
+    /// Makes libkrb5 read the same `krb5.conf`. This must be called before the process starts any thread.
     pub fn adopt_krb5_conf(&self) {
         if let [path] = self.krb5_paths.as_slice()
             && std::env::var_os("KRB5_CONFIG").is_none_or(|v| v != path.as_os_str())
         {
-            // With other threads around libkrb5 keeps its own choice, which the report names.
+            // This fails if other threads already exist. libkrb5 then keeps using the file that it would
+            // choose by itself.
             let _ = crate::kerberos::use_krb5_conf(path);
         }
     }
 
-    /// Says what is wrong with the configuration as a whole.
+    /// Adds a finding if the server's configuration is invalid.
     pub fn judge(&self, report: &mut Report) {
         if let Some(why) = &self.refused {
             report.find(Finding::error(Doc::Config, why));
         }
     }
 
-    /// Says what is wrong with krb5.conf.
+    /// Reports which `krb5.conf` is used, and adds a finding for each problem in it.
     pub fn judge_krb5(&self, report: &mut Report) {
         let paths: Vec<String> = self.krb5_paths.iter().map(|p| p.display().to_string()).collect();
         report.fact("krb5.conf", format!("{} ({})", paths.join(":"), self.krb5_why));
@@ -103,7 +106,7 @@ impl DoctorContext {
         self.krb5.realms().first().map_or_else(|| "<REALM>".to_owned(), ToString::to_string)
     }
 
-    /// The keytab of the server's configuration: the JAAS section's, or `kerberos.keytab`.
+    /// Returns the server's keytab, from its JAAS section or else from `kerberos.keytab`.
     pub fn keytab(&self) -> Option<PathBuf> {
         let auth = &self.settings.auth;
         let section = self.settings.jaas.as_ref().and_then(|j| j.section(&auth.sasl_serverconfig));
@@ -117,16 +120,17 @@ fn first_error(loaded: &Loaded) -> String {
     errors.next().map(ToString::to_string).unwrap_or_default()
 }
 
-/// The krb5.conf that is read, and why.
+/// Returns the `krb5.conf` paths to read and the reason for the choice. `flag` is the value of `--krb5-conf`,
+/// and `java` is the value of the Java property.
 fn choose(flag: Option<PathBuf>, java: Option<PathBuf>) -> (Vec<PathBuf>, String) {
     if let Some(path) = flag {
         return (vec![path], "--krb5-conf".to_owned());
     }
     if let Some(path) = java {
-        return (vec![path], format!("{JAVA_KRB5_CONF} of the configuration, as Java does"));
+        return (vec![path], format!("set by {JAVA_KRB5_CONF} in the configuration"));
     }
     match std::env::var_os("KRB5_CONFIG").filter(|v| !v.is_empty()) {
-        Some(value) => (std::env::split_paths(&value).collect(), "KRB5_CONFIG of the environment".to_owned()),
-        None => (vec![PathBuf::from(DEFAULT_PATH)], "nothing else is named".to_owned()),
+        Some(value) => (std::env::split_paths(&value).collect(), "set by the environment variable KRB5_CONFIG".to_owned()),
+        None => (vec![PathBuf::from(DEFAULT_PATH)], "the default location".to_owned()),
     }
 }

@@ -1,20 +1,20 @@
-//! Encryption types by their names in krb5.conf.
+//! Kerberos encryption types, and the parsing of their names in `krb5.conf`.
 //!
-//! # Invariants
-//!
-//! * Names that are not known change nothing, as in libkrb5.
+//! As in libkrb5, unknown names are ignored.
 
 use crate::kerberos::keytab::enctype_name;
 use crate::kerberos::krb5_conf::Krb5Conf;
 
-/// libkrb5's own list (1.20), best first; weak ones are left out unless krb5.conf names them.
+/// The default list of libkrb5 1.20, in order of preference. Weak types are left out, so they count as
+/// permitted only if `krb5.conf` lists them.
 const DEFAULT: [i32; 6] = [18, 17, 20, 19, 25, 26];
-/// Types that a KDC is asked for one by one to see what keys a principal has.
+/// The types that are offered to a KDC one at a time, to find out which keys a principal has.
 pub const ALL: [i32; 8] = [18, 17, 20, 19, 26, 25, 23, 16];
-/// Types that current Java and Kerberos releases refuse.
+/// The types that current Java and Kerberos releases reject: DES, triple DES and RC4.
 pub const WEAK: [i32; 5] = [1, 3, 16, 23, 24];
 
-/// The types that this machine's clients take, from `permitted_enctypes`, and whether it is set.
+/// Returns the types that clients on this machine accept, and whether they come from `permitted_enctypes` and
+/// not from the default list.
 pub fn permitted(conf: &Krb5Conf) -> (Vec<i32>, bool) {
     match conf.first(&["libdefaults", "permitted_enctypes"]) {
         Some(list) => (parse(list), true),
@@ -22,6 +22,7 @@ pub fn permitted(conf: &Krb5Conf) -> (Vec<i32>, bool) {
     }
 }
 
+/// Parses a list of types or families. A name with the prefix `-` removes its types from the list so far.
 fn parse(list: &str) -> Vec<i32> {
     let mut found: Vec<i32> = Vec::new();
     for word in list.split([' ', '\t', ',']).filter(|w| !w.is_empty()) {
@@ -40,6 +41,7 @@ fn parse(list: &str) -> Vec<i32> {
     found
 }
 
+/// Returns the types that a name, alias or family name stands for.
 fn named(name: &str) -> Vec<i32> {
     match name.to_ascii_lowercase().as_str() {
         "default" => DEFAULT.to_vec(),
@@ -57,7 +59,7 @@ fn named(name: &str) -> Vec<i32> {
     }
 }
 
-/// Names with commas between them, or `none`.
+/// Formats the names of `types` as a comma-separated list, or as `none` if there are none.
 pub fn listed(types: &[i32]) -> String {
     match types {
         [] => "none".to_owned(),

@@ -1,8 +1,9 @@
-//! `oxkeeper doctor jaas`: the sections of a JAAS file as a client or a server would use them.
+//! `oxkeeper doctor jaas`, which checks the sections of a JAAS file as a Java client or server would use
+//! them.
 //!
 //! # Invariants
 //!
-//! * Passwords of a section are never looked at.
+//! * Passwords in the file are never inspected or printed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,12 +19,12 @@ use crate::config::jaas::{Jaas, Kerberos, LoginModule, Module, Section, parse_ja
 use crate::config::suggest::nearest;
 use crate::kerberos::keytab_of;
 
-/// Whose Java reads the file.
+/// The vendor of the Java runtime that reads the file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum Vendor {
-    /// Oracle, OpenJDK and their like.
+    /// Oracle Java, OpenJDK and their derivatives
     Sun,
-    /// IBM.
+    /// IBM Java
     Ibm,
 }
 
@@ -32,31 +33,32 @@ pub enum Vendor {
 #[command(after_help = "Examples:
   oxkeeper doctor jaas jaas.conf --section Client")]
 pub struct JaasArgs {
-    /// The JAAS file [default: that of the server's configuration]
+    /// The JAAS file to check [default: the file in the server's configuration]
     pub file: Option<PathBuf>,
-    /// A section that has to be there [default: Client; with --config the server's]
+    /// Section that must exist [default: Client, or the server's section with --config]
     #[arg(long)]
     pub section: Option<String>,
-    /// Whose Java reads it
+    /// Vendor of the Java runtime that reads the file
     #[arg(long, value_enum, default_value = "sun")]
     pub vendor: Vendor,
 }
 
-/// Looks.
+/// Checks the JAAS file and adds the results to `report`.
 ///
 /// # Errors
 ///
-/// No file is named.
+/// Fails if neither the arguments nor the configuration specify a JAAS file.
 pub fn run(args: &JaasArgs, here: &DoctorContext, report: &mut Report) -> Result<(), Usage> {
     let auth = &here.settings.auth;
     let file = args.file.clone().or_else(|| auth.login_config.clone());
     let file =
-        file.ok_or_else(|| Usage("name a JAAS file, or a configuration that has one (--config)".into()))?;
+        file.ok_or_else(|| Usage("specify a JAAS file, or use --config with a configuration that sets one".into()))?;
     report.fact("JAAS file", file.display().to_string());
     let Some(jaas) = read(&file, report) else { return Ok(()) };
     let wanted =
         args.section.as_deref().or_else(|| here.config.is_some().then_some(auth.sasl_serverconfig.as_str()));
-    // A file of a server alone has no Client section to miss.
+    // Require a `Client` section only if the file has no server section. A file that is meant only for a
+    // server does not need one.
     let wanted = wanted.or_else(|| {
         let servers = ["Server", "QuorumServer"];
         (!servers.iter().any(|s| jaas.section(s).is_some())).then_some("Client")
@@ -80,7 +82,7 @@ fn read(file: &Path, report: &mut Report) -> Option<Jaas> {
             return None;
         }
     };
-    // A property that only the Java program knows stands for itself.
+    // The system properties of the Java program are unknown here, so leave each `${name}` unexpanded.
     match parse_jaas(&text, &|name| Some(format!("${{{name}}}"))) {
         Ok(jaas) => Some(jaas),
         Err(bad) => {
@@ -91,11 +93,13 @@ fn read(file: &Path, report: &mut Report) -> Option<Jaas> {
     }
 }
 
+/// Reports that the section `wanted` is missing. `key` is the last part of the property that selects the
+/// section.
 fn missing(wanted: &str, key: &str, jaas: &Jaas, file: &Path, report: &mut Report) {
     let had: Vec<&str> = jaas.sections.iter().map(|s| s.name.as_str()).collect();
     let near = nearest(wanted, had.iter().copied());
     let listed = if had.is_empty() { "none".to_owned() } else { had.join(", ") };
-    let what = format!("{} has no section {wanted}; it has {listed}", file.display());
+    let what = format!("{} has no section {wanted}; sections found: {listed}", file.display());
     let cure = match near {
         Some(near) => {
             format!("rename the section {near} to {wanted}, or set -Dzookeeper.sasl.{key}={near}")
@@ -105,9 +109,11 @@ fn missing(wanted: &str, key: &str, jaas: &Jaas, file: &Path, report: &mut Repor
     report.find(Finding::error(Doc::JaasSection, what).cure(cure));
 }
 
+/// Checks one section of a JAAS file.
 struct Judge<'a> {
     file: &'a Path,
     section: &'a Section,
+    /// Whether the section configures a server and not a client.
     server: bool,
     vendor: Vendor,
     here: &'a DoctorContext,
@@ -127,7 +133,7 @@ impl Judge<'_> {
         report.fact(format!("section {}", self.section.name), &module.class);
         match module.module() {
             Module::Other => {
-                report.find(Finding::error(Doc::JaasModule, format!("{at}: {} is not known", module.class)));
+                report.find(Finding::error(Doc::JaasModule, format!("{at}: unknown login module {}", module.class)));
             }
             Module::Digest => self.digest(module, &at, report),
             Module::Kerberos | Module::IbmKerberos => {
@@ -141,16 +147,16 @@ impl Judge<'_> {
         let users = module.digest_users().count();
         if self.server && users == 0 {
             let cure = "add user_<name>=\"<password>\" lines to the login module";
-            report.find(Finding::error(Doc::JaasModule, format!("{at}: no user")).cure(cure));
+            report.find(Finding::error(Doc::JaasModule, format!("{at}: no users are defined")).cure(cure));
         }
         if !self.server && module.digest_login().is_none() {
             let cure = "add username=\"<name>\" password=\"<password>\" to the login module";
             report
-                .find(Finding::error(Doc::JaasModule, format!("{at}: no username and password")).cure(cure));
+                .find(Finding::error(Doc::JaasModule, format!("{at}: username or password is missing")).cure(cure));
         }
     }
 
-    /// The module is the other vendor's, or has the other vendor's options.
+    /// Reports a login module or options that belong to the other Java vendor.
     fn vendor(&self, module: &LoginModule, at: &str, report: &mut Report) {
         let has = |name: &str| module.options.contains_key(name);
         let suns = ["useKeyTab", "keyTab", "useTicketCache", "ticketCache", "storeKey"];
@@ -160,23 +166,25 @@ impl Judge<'_> {
             (Vendor::Ibm, Module::Kerberos) => {
                 report.find(Finding::error(
                     Doc::JaasIbm,
-                    format!("{at}: {} is not in IBM's Java", module.class),
+                    format!("{at}: {} does not exist in IBM Java", module.class),
                 ));
                 self.template(module, &kerberos, report);
             }
             (Vendor::Ibm, _) if suns.iter().any(|o| has(o)) => {
                 let wrong: Vec<&str> = suns.into_iter().filter(|o| has(o)).collect();
-                let what = format!("{at}: IBM's login module does not know {}", wrong.join(", "));
+                let what = format!("{at}: IBM's login module does not support {}", wrong.join(", "));
                 report.find(Finding::error(Doc::JaasIbm, what));
                 self.template(module, &kerberos, report);
             }
+            // Oxkeeper accepts IBM's module, so it is not a problem in the server section of an Oxkeeper
+            // configuration.
             (Vendor::Sun, Module::IbmKerberos) if !(self.server && self.here.config.is_some()) => {
                 report.find(Finding::error(Doc::JaasSun, format!("{at}: {}", module.class)));
                 self.template(module, &kerberos, report);
             }
             (Vendor::Sun, Module::Kerberos) if ibms.iter().any(|o| has(o)) => {
                 let wrong: Vec<&str> = ibms.into_iter().filter(|o| has(o)).collect();
-                let what = format!("{at}: {} does not know {}", module.class, wrong.join(", "));
+                let what = format!("{at}: {} does not support {}", module.class, wrong.join(", "));
                 report.find(Finding::error(Doc::JaasSun, what));
                 self.template(module, &kerberos, report);
             }
@@ -184,7 +192,7 @@ impl Judge<'_> {
         }
     }
 
-    /// The section as this Java takes it.
+    /// Adds a corrected section for the selected Java vendor to the report.
     fn template(&self, module: &LoginModule, kerberos: &Kerberos, report: &mut Report) {
         let text = |names: [&str; 2]| {
             names.into_iter().find_map(|n| module.options.get(n)).map(|v| v.reveal().to_owned())
@@ -221,7 +229,7 @@ impl Judge<'_> {
         match (&keytab_of(kerberos), principal) {
             (Some(file), Some(principal)) => self.keytab(file, principal, report),
             (Some(file), None) => {
-                let what = format!("{at}: a keytab and no principal (Java: Unable to obtain Principal Name)");
+                let what = format!("{at}: a keytab is set but no principal (Java reports: Unable to obtain Principal Name)");
                 let finding = Finding::error(Doc::JaasPrincipal, what);
                 let names = keytab::open(file, report).map(|k| k.principals()).unwrap_or_default();
                 report.find(match names.first() {
@@ -232,14 +240,15 @@ impl Judge<'_> {
             (None, _) if self.server => {
                 let has_file = ["keyTab", "useKeytab"].iter().any(|o| module.options.contains_key(*o));
                 let what = match has_file {
-                    true => format!("{at}: keyTab is set, but not useKeyTab=true"),
+                    true => format!("{at}: keyTab is set, but useKeyTab=true is missing"),
                     false => format!("{at}: no keytab"),
                 };
                 report.find(Finding::error(Doc::JaasKeytab, what));
             }
             (None, _) if !kerberos.use_ticket_cache => {
                 let what =
-                    format!("{at}: neither a keytab nor a ticket cache, and nobody is asked for a password");
+                    format!("{at}: neither a keytab nor a ticket cache is configured, and the client cannot \
+                         prompt for a password");
                 let cure =
                     "add useKeyTab=true keyTab=\"<path>\" principal=\"<name>@<REALM>\" to the login module";
                 report.find(Finding::error(Doc::JaasModule, what).cure(cure));
@@ -249,11 +258,12 @@ impl Judge<'_> {
         if kerberos.use_ticket_cache && !self.server {
             let principal = principal.unwrap_or("<name>@<REALM>");
             let what = format!(
-                "{at}: useTicketCache=true (Java: Could not renew TGT due to problem running shell command)"
+                "{at}: useTicketCache=true (Java reports: Could not renew TGT due to problem running \
+                 shell command)"
             );
             let cure = format!(
-                "useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"{principal}\"; kadmin.local: ktadd \
-                 -norandkey -k <path> {principal}"
+                "set useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"{principal}\", \
+                 and create the keytab in kadmin.local with ktadd -norandkey -k <path> {principal}"
             );
             report.find(Finding::warning(Doc::JaasKinit, what).cure(cure));
         }
@@ -263,19 +273,21 @@ impl Judge<'_> {
         {
             let realm = principal.split_once('@').map_or("<REALM>", |(_, realm)| realm);
             let service = principal.split('@').next().unwrap_or(principal);
-            let what = format!("{at}: principal {principal}");
+            let what = format!("{at}: principal {principal} has no host part");
             let cure = format!(
-                "kadmin: addprinc -randkey {service}/<host>@{realm}, ktadd it, and principal=\"{service}/<host>@{realm}\""
+                "in kadmin, run addprinc -randkey {service}/<host>@{realm} and add it to the keytab \
+                 with ktadd, then set principal=\"{service}/<host>@{realm}\""
             );
             report.find(Finding::warning(Doc::ServerNoHost, what).cure(cure));
         }
     }
 
+    /// Checks that the keytab has a key for `principal` and that the KDC knows the principal.
     fn keytab(&self, file: &Path, principal: &str, report: &mut Report) {
         let name = keytab::qualified(principal, self.here);
-        // Java: Unable to obtain password from user.
+        // Java reports an unreadable keytab as "Unable to obtain password from user".
         let Some(keytab) = keytab::open(file, report) else { return };
-        // Java finds a key whatever the case of its name.
+        // Java matches principal names in a keytab case-insensitively.
         let name = match keytab.named(&name) {
             Some(entry) => entry.principal(),
             None => {
@@ -286,10 +298,12 @@ impl Judge<'_> {
         let Some((local, realm)) = name.rsplit_once('@') else { return };
         let Some(kdc) = kdcs::find(self.here, realm) else { return };
         match kdc.knows(local, realm) {
+            // In Active Directory, a service principal name is not known as a client, so this is not an
+            // error.
             Some(false) if keytab::account_of(&name, &keytab, self.here).is_some() => {}
             Some(false) => keytab::unknown(&name, &kdc, report),
             Some(true) => {
-                report.fact(format!("{name} at the KDC"), "known; for its keys: oxkeeper doctor keytab")
+                report.fact(format!("{name} at the KDC"), "known; check its keys with oxkeeper doctor keytab")
             }
             None => {}
         }

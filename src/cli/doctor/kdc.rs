@@ -1,4 +1,4 @@
-//! A KDC that answers, and questions to it. A question changes nothing there.
+//! Sends authentication requests (AS-REQ) to a reachable KDC, to find out what it knows about a principal.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,34 +6,38 @@ use std::time::Duration;
 use crate::kerberos::kdc::{Answer, Question, Transport, ask};
 use crate::os::clock;
 
-/// Longest wait for a name, a connection or an answer.
+/// Timeout for a DNS lookup, a connection attempt or a reply.
 pub(super) const LIMIT: Duration = Duration::from_secs(3);
 
-/// A KDC that answers.
+/// A KDC that has answered a probe, and the transport over which it did.
 #[derive(Clone, Copy, Debug)]
 pub struct Kdc {
     pub(super) address: SocketAddr,
     pub(super) transport: Transport,
-    /// Its clock minus ours, seconds.
+    /// The KDC's clock minus the local clock, in seconds.
     pub offset: i64,
 }
 
 impl Kdc {
-    /// Puts a question.
+    /// Sends a request and returns the KDC's reply. The request uses the KDC's time, so that clock skew does
+    /// not hide other problems.
     ///
     /// # Errors
     ///
-    /// Why there is no answer.
+    /// Returns a message that says why no reply was received.
     pub fn ask(&self, question: &Question<'_>) -> Result<Answer, String> {
         let message = question.encode(now() + self.offset);
         ask(self.address, self.transport, &message, LIMIT).answer
     }
 
-    /// Whether the realm's database has a principal; `None` if the KDC does not say.
+    /// Returns whether the realm's database contains the principal `name`, or `None` if the KDC gives no
+    /// conclusive answer.
     pub fn knows(&self, name: &str, realm: &str) -> Option<bool> {
         let krbtgt = format!("krbtgt/{realm}");
         let enctypes = &super::enctypes::ALL;
         let question = Question { client: name, service: &krbtgt, realm, enctypes, proof: None, filler: 0 };
+        // Error 6 is `KDC_ERR_C_PRINCIPAL_UNKNOWN` and error 68 is `KDC_ERR_WRONG_REALM`. Any other reply,
+        // such as a demand for pre-authentication, is taken to mean that the principal exists.
         match self.ask(&question) {
             Ok(Answer::Error(e)) if e.code == 6 => Some(false),
             Ok(Answer::Error(e)) if e.code == 68 => None,
@@ -43,7 +47,7 @@ impl Kdc {
     }
 }
 
-/// Seconds of Unix time.
+/// Returns the current Unix time in seconds.
 pub fn now() -> i64 {
     clock::wall_ms().div_euclid(1000)
 }

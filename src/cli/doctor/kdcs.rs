@@ -1,9 +1,10 @@
-//! The KDCs of a realm: which ones krb5.conf names, whether they answer, and how their clock stands.
+//! Finds the KDCs of a realm in `krb5.conf`, checks whether they answer, and compares their clock with the
+//! local one.
 //!
 //! # Invariants
 //!
-//! * Every KDC is asked at once, so that a dead one costs its time limit and no more.
-//! * A question changes nothing at the KDC.
+//! * All KDCs are probed in parallel, so the timeouts of unreachable KDCs do not add up.
+//! * A probe changes nothing at the KDC.
 
 use std::net::SocketAddr;
 
@@ -14,25 +15,26 @@ use super::report::{Finding, Report};
 use crate::auth::reason::Reason;
 use crate::kerberos::kdc::{AES, Answer, Asked, Question, Transport, addresses, ask, error_text};
 
-/// Kerberos' port where krb5.conf names none.
+/// The Kerberos port to use if `krb5.conf` does not give one.
 const PORT: u16 = 88;
-/// KDCs of a realm that are asked.
+/// Maximum number of KDCs to probe per realm.
 const MOST: usize = 16;
-/// Offsets of clocks that are worth a word, seconds.
+/// Clock offset, in seconds, from which a finding is reported.
 const WARN_S: i64 = 60;
-/// A request beyond what one Ethernet frame carries, bytes.
+/// Bytes of padding that make a request larger than one Ethernet frame, to detect networks that drop
+/// fragmented UDP.
 const LONG: usize = 1600;
-/// Whom to ask for when nobody in particular is meant.
+/// The client name used in probes, which is not expected to exist at the KDC.
 const NOBODY: &str = "oxkeeper-doctor";
 
-/// A KDC as krb5.conf names it.
+/// The host and port from a `kdc` line in `krb5.conf`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Named {
     host: String,
     port: u16,
 }
 
-/// What one KDC did.
+/// The results of probing one KDC over each transport.
 struct Probe {
     named: Named,
     address: Result<SocketAddr, String>,
@@ -41,11 +43,11 @@ struct Probe {
     udp_long: Option<Asked>,
 }
 
-/// Asks every KDC of a realm and reports; the first that answers.
+/// Probes all KDCs of `realm` and reports the results. Returns the first KDC that answered.
 pub fn examine(here: &DoctorContext, realm: &str, report: &mut Report) -> Option<Kdc> {
     let named = named(here, realm);
     if named.is_empty() && by_dns(here, realm) {
-        let record = format!("those of _kerberos._udp.{realm} in DNS, where libkrb5 and Java look");
+        let record = format!("located through the DNS record _kerberos._udp.{realm}, which libkrb5 and Java look up");
         report.fact(format!("KDCs of {realm}"), record);
         return None;
     }
@@ -68,12 +70,13 @@ pub fn examine(here: &DoctorContext, realm: &str, report: &mut Report) -> Option
     Some(kdc)
 }
 
-/// Does DNS name the realm's KDCs? Domains of Active Directory have no kdc lines.
+/// Returns whether the realm's KDCs are located through DNS. This is usual for Active Directory domains,
+/// which have no `kdc` lines.
 pub fn by_dns(here: &DoctorContext, realm: &str) -> bool {
     named(here, realm).is_empty() && here.krb5.switch("dns_lookup_kdc", true)
 }
 
-/// A KDC that answers, without a word about the others.
+/// Returns a KDC of `realm` that answers over TCP, without reporting on any of them. The result is cached.
 pub fn find(here: &DoctorContext, realm: &str) -> Option<Kdc> {
     if let Some(found) = here.found.borrow().get(realm) {
         return *found;
@@ -87,7 +90,8 @@ fn named(here: &DoctorContext, realm: &str) -> Vec<Named> {
     here.krb5.all(&["realms", realm, "kdc"]).filter_map(split).take(MOST).collect()
 }
 
-/// `host`, `host:port`, `[::1]:port`, with a transport in front or not.
+/// Parses `host`, `host:port` or `[::1]:port`, optionally prefixed with `tcp/` or `udp/`. Returns `None` for
+/// an invalid port or for the URL of a KDC proxy.
 fn split(text: &str) -> Option<Named> {
     let text = text.strip_prefix("tcp/").or_else(|| text.strip_prefix("udp/")).unwrap_or(text);
     if text.starts_with("http") {
@@ -104,7 +108,7 @@ fn split(text: &str) -> Option<Named> {
     Some(Named { host: host.to_owned(), port })
 }
 
-/// Asks all at once.
+/// Probes all KDCs in parallel over TCP, and also over UDP if `udp` is set.
 fn probes(named: Vec<Named>, realm: &str, udp: bool) -> Vec<Probe> {
     std::thread::scope(|scope| {
         let running: Vec<_> =
@@ -115,7 +119,7 @@ fn probes(named: Vec<Named>, realm: &str, udp: bool) -> Vec<Probe> {
 
 fn probe(named: Named, realm: &str, udp: bool) -> Probe {
     let address = addresses(&named.host, named.port, LIMIT).map(|found| {
-        // IPv4 first: KDCs seldom listen on both.
+        // Prefer IPv4, because KDCs rarely listen on both address families.
         found.iter().find(|a| a.is_ipv4()).or(found.first()).copied()
     });
     let address = address.and_then(|a| a.ok_or_else(|| "no address".to_owned()));
@@ -127,7 +131,7 @@ fn probe(named: Named, realm: &str, udp: bool) -> Probe {
     };
     let (short, long) = (message(0), message(LONG));
     let twice = |message: &[u8]| {
-        // A datagram may be lost once.
+        // Retry once, so that a single lost datagram is not reported as a problem.
         let half = LIMIT / 2;
         let first = ask(kdc, Transport::Udp, message, half);
         if first.answer.is_ok() { first } else { ask(kdc, Transport::Udp, message, half) }
@@ -142,6 +146,8 @@ fn probe(named: Named, realm: &str, udp: bool) -> Probe {
     })
 }
 
+/// Returns the KDC if it answered, preferring TCP. The clock offset comes from the server time in its error
+/// reply.
 fn alive(probe: &Probe) -> Option<Kdc> {
     let address = *probe.address.as_ref().ok()?;
     let of = |asked: &Option<Asked>, transport| match &asked.as_ref()?.answer {
@@ -154,6 +160,7 @@ fn alive(probe: &Probe) -> Option<Kdc> {
     of(&probe.tcp, Transport::Tcp).or_else(|| of(&probe.udp, Transport::Udp))
 }
 
+/// Reports the results for one KDC. `others` is whether any KDC of the realm answered.
 fn tell(probe: &Probe, others: bool, here: &DoctorContext, realm: &str, report: &mut Report) {
     let Named { host, port } = &probe.named;
     let kdc = format!("{host}:{port}");
@@ -163,7 +170,7 @@ fn tell(probe: &Probe, others: bool, here: &DoctorContext, realm: &str, report: 
         }
         Some(Asked { answer: Ok(_), took }) => format!("{} ms", took.as_millis()),
         Some(Asked { answer: Err(why), .. }) => why.clone(),
-        None => "not asked".to_owned(),
+        None => "not tested".to_owned(),
     };
     let answered = |asked: &Option<Asked>| asked.as_ref().is_some_and(|a| a.answer.is_ok());
     if let Err(why) = &probe.address {
@@ -183,27 +190,29 @@ fn tell(probe: &Probe, others: bool, here: &DoctorContext, realm: &str, report: 
         (false, false, _) if others => report.find(Finding::warning(Doc::KdcSome, what)),
         (false, false, _) => report.find(Finding::error(Doc::KdcUnreachable, what)),
         (true, true, true) => {}
+        // With `udp_preference_limit = 1`, clients try TCP first, so problems with UDP do not matter.
         (true, _, _) if here.krb5.first(&["libdefaults", "udp_preference_limit"]) == Some("1") => {}
         (true, udp, _) => {
             let what = match udp {
                 false => what,
-                true => format!("realm {realm}: KDC {kdc}: requests of {LONG} bytes are lost by UDP"),
+                true => format!("realm {realm}: KDC {kdc}: UDP requests of {LONG} bytes get no answer"),
             };
             let file = here.krb5_paths.first().map(|p| p.display().to_string()).unwrap_or_default();
             let cure = format!("add to [libdefaults] of {file}: udp_preference_limit = 1");
             report.find(Finding::warning(Doc::UdpLost, what).cure(cure));
         }
         (false, true, _) => report.find(
-            Finding::warning(Doc::KdcSome, format!("{what}: long tickets need TCP"))
+            Finding::warning(Doc::KdcSome, format!("{what}; large tickets require TCP"))
                 .cure(format!("open TCP port {port} to {host}")),
         ),
     }
 }
 
+/// Reports the offset between the local clock and the KDC's, with a finding if it is large.
 fn clocks(here: &DoctorContext, kdc: Kdc, report: &mut Report) {
     let limit = here.krb5.clock_skew();
     let words = match kdc.offset {
-        0 => "the same second".to_owned(),
+        0 => "in sync with the KDC".to_owned(),
         offset if offset > 0 => format!("{offset} s behind the KDC"),
         offset => format!("{} s ahead of the KDC", -offset),
     };
@@ -211,8 +220,9 @@ fn clocks(here: &DoctorContext, kdc: Kdc, report: &mut Report) {
     if kdc.offset.abs() < WARN_S {
         return;
     }
-    let what = format!("this machine's clock is {words}, the limit is {limit} s");
-    let cure = "on the machine that is wrong: chronyc makestep (or: ntpdate <server>), then chronyc tracking";
+    let what = format!("this machine's clock is {words}; the allowed skew is {limit} s");
+    let cure = "on the machine with the wrong time, run chronyc makestep (or ntpdate <server>), then verify \
+         with chronyc tracking";
     report.find(match kdc.offset.abs() > limit {
         true => Finding::error(Reason::KrbSkew, what).cure(cure),
         false => Finding::warning(Reason::KrbSkew, what).cure(cure),

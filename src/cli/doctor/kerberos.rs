@@ -1,8 +1,6 @@
-//! `oxkeeper doctor kerberos`: krb5.conf, realms, KDCs, clock.
+//! `oxkeeper doctor kerberos`, which checks `krb5.conf`, the KDCs, the clock and the ticket cache.
 //!
-//! # Invariants
-//!
-//! * Nothing is changed; no login is made.
+//! It modifies nothing and does not authenticate as any principal.
 
 use clap::Args;
 
@@ -18,20 +16,20 @@ use crate::kerberos::krb5_ffi;
 #[command(after_help = "Examples:
   oxkeeper doctor kerberos --realm EXAMPLE.COM")]
 pub struct KerberosArgs {
-    /// Realm to look at [default: the default realm]
+    /// Realm to check [default: default_realm in krb5.conf]
     #[arg(long)]
     pub realm: Option<String>,
-    /// Ticket cache to look at [default: this user's]
+    /// Ticket cache to check [default: the current user's cache]
     #[arg(long)]
     pub ccache: Option<String>,
 }
 
-/// Looks.
+/// Runs the checks and adds the results to `report`.
 pub fn run(args: &KerberosArgs, here: &DoctorContext, report: &mut Report) {
     here.judge_krb5(report);
     replay_cache(report);
     let (permitted, set) = super::enctypes::permitted(&here.krb5);
-    let whence = if set { "permitted_enctypes" } else { "libkrb5's own list" };
+    let whence = if set { "permitted_enctypes" } else { "libkrb5's default list" };
     report.fact("encryption types", format!("{} ({whence})", super::enctypes::listed(&permitted)));
     if let Some(realm) = args.realm.as_deref().or(here.krb5.default_realm()) {
         kdcs::examine(here, realm, report);
@@ -39,53 +37,56 @@ pub fn run(args: &KerberosArgs, here: &DoctorContext, report: &mut Report) {
     tickets(args.ccache.as_deref(), report);
 }
 
-/// The ticket-granting ticket of a cache: does it live, and can it be renewed?
+/// Checks that the ticket-granting ticket in `cache` is valid and can be renewed.
 fn tickets(cache: Option<&str>, report: &mut Report) {
     let named = cache.unwrap_or("default");
     let tgt = match krb5_ffi::look(cache) {
         Ok(tgt) => tgt,
-        // Nobody has to have tickets; a cache that is named has to.
+        // It is normal for the default cache to be empty or missing. That is an error only for a cache that
+        // the user specified.
         Err(why) if cache.is_none() => return report.fact("ticket cache", format!("{named}: {why}")),
         Err(why) => return report.find(Finding::error(Doc::NoTicket, format!("{named}: {why}"))),
     };
     let (left, principal) = (tgt.end - now(), &tgt.principal);
     if left <= 0 {
-        let what = format!("the ticket of {principal} ended {} s ago", -left);
+        let what = format!("the ticket of {principal} expired {} s ago", -left);
         return report.find(Finding::error(Doc::NoTicket, what).cure(format!("kinit {principal}")));
     }
+    // A ticket counts as renewable only if renewing would extend its lifetime.
     let renewable = tgt.renew_till.map(|till| till - now()).filter(|renew| *renew > left);
     let renewal = match renewable {
         Some(renew) => format!("renewable for {renew} s"),
         None => "not renewable".to_owned(),
     };
-    report.fact("ticket cache", format!("{named}: {principal}, lives {left} s, {renewal}"));
+    report.fact("ticket cache", format!("{named}: {principal}, valid for {left} s, {renewal}"));
     if renewable.is_none() {
         let realm = principal.rsplit_once('@').map_or("", |(_, realm)| realm);
-        let what = format!("the ticket of {principal} ends in {left} s and cannot be renewed beyond that");
+        let what = format!("the ticket of {principal} expires in {left} s and cannot be renewed beyond that");
         let cure = format!(
-            "kinit -r 7d {principal}; if the KDC gives none, there: kadmin.local -q 'modprinc -maxrenewlife 7d \
-             krbtgt/{realm}' and kadmin.local -q 'modprinc -maxrenewlife 7d {principal}' (FusionInsight and MRS, \
-             KrbServer: kdc_renew_lifetime, kdc_max_renewable_life)"
+            "kinit -r 7d {principal}; if the ticket is still not renewable, run on the KDC: \
+             kadmin.local -q 'modprinc -maxrenewlife 7d krbtgt/{realm}' and kadmin.local -q 'modprinc \
+             -maxrenewlife 7d {principal}' (FusionInsight and MRS: set kdc_renew_lifetime and \
+             kdc_max_renewable_life in KrbServer)"
         );
         report.find(Finding::warning(Doc::NotRenewable, what).cure(cure));
     }
 }
 
-/// Switches that turn replay caches off for good are found where people leave them.
+/// Warns about environment variables and JVM flags that disable the Kerberos replay cache.
 fn replay_cache(report: &mut Report) {
     let off = |value: &str| value == "none" || value.starts_with("none:");
     for name in ["KRB5RCACHETYPE", "KRB5RCACHENAME"] {
         if let Ok(value) = std::env::var(name)
             && off(&value)
         {
-            let what = format!("{name}={value} in the environment");
+            let what = format!("{name}={value} is set in the environment");
             report.find(Finding::warning(Doc::ReplayOff, what).cure(format!("unset {name}")));
         }
     }
     for name in ["JVMFLAGS", "SERVER_JVMFLAGS"] {
         let flags = std::env::var(name).unwrap_or_default();
         if flags.contains("-Dsun.security.krb5.rcache=none") {
-            let what = format!("{name} has -Dsun.security.krb5.rcache=none");
+            let what = format!("{name} contains -Dsun.security.krb5.rcache=none");
             let cure = format!("remove -Dsun.security.krb5.rcache=none from {name}");
             report.find(Finding::warning(Doc::ReplayOff, what).cure(cure));
         }

@@ -1,10 +1,14 @@
-//! `oxkeeper doctor keytab`: a keytab against the file system, the names in it and the KDC.
+//! `oxkeeper doctor keytab`, which checks a keytab's file permissions, its principal names and whether its
+//! keys match the KDC's.
+//!
+//! To compare keys, the check requests an initial ticket. The KDC encrypts its reply with its own copy of the
+//! principal's key, so the keys match if a key from the keytab decrypts the reply.
 //!
 //! # Invariants
 //!
-//! * Keys are compared by letting the KDC encrypt something with its own and opening it here; a key never leaves
-//!   this process and is never printed.
-//! * The KDC gets at most one wrong key for a principal.
+//! * A key never leaves this process and is never printed.
+//! * Pre-authentication is attempted at most once per principal, because the KDC may count a wrong key as a
+//!   failed login.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -24,33 +28,33 @@ use crate::config::suggest::nearest;
 use crate::kerberos::kdc::{Answer, KdcError, Question, Reply, TicketTimes, error_text};
 use crate::kerberos::keytab::{self, Entry, Keytab, enctype_name};
 
-/// Ends of keys that are worth a word, days.
+/// A warning is reported if a key expires within this many days.
 const WARN_DAYS: i64 = 30;
-/// Principals of a keytab that are asked for at the KDC.
+/// Maximum number of principals in a keytab to check.
 const MOST: usize = 32;
 const DAY_S: i64 = 86_400;
 
-/// Compare the names, key numbers and encryption types of a keytab with the KDC
+/// Compare a keytab's principals, key version numbers and encryption types with the KDC
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor keytab --config /etc/oxkeeper/zoo.cfg")]
 pub struct KeytabArgs {
-    /// The keytab [default: that of the server's configuration]
+    /// The keytab to check [default: the keytab in the server's configuration]
     pub file: Option<PathBuf>,
-    /// Look at this principal alone, in the keytab and at the KDC
+    /// Check only this principal
     #[arg(long)]
     pub principal: Option<String>,
 }
 
-/// Looks.
+/// Checks the keytab and adds the results to `report`.
 ///
 /// # Errors
 ///
-/// No keytab is named.
+/// Fails if neither the arguments nor the configuration specify a keytab.
 pub fn run(args: &KeytabArgs, here: &DoctorContext, report: &mut Report) -> Result<(), Usage> {
     let file = args.file.clone().or_else(|| here.keytab());
     let file =
-        file.ok_or_else(|| Usage("name a keytab, or a configuration that has one (--config)".into()))?;
+        file.ok_or_else(|| Usage("specify a keytab, or use --config with a configuration that sets one".into()))?;
     here.judge_krb5(report);
     let Some(keytab) = open(&file, report) else { return Ok(()) };
     let names = match &args.principal {
@@ -71,7 +75,7 @@ pub fn run(args: &KeytabArgs, here: &DoctorContext, report: &mut Report) -> Resu
             report.find(Finding::error(Doc::WeakKeys, format!("{name}: {}", listed(&types(&entries)))));
         }
         if let Some(account) = account_of(name, &keytab, here) {
-            report.fact(format!("{name} at the KDC"), format!("a service name of {account}, which logs in"));
+            report.fact(format!("{name} at the KDC"), format!("a service principal name of the account {account}, which is used to authenticate"));
             continue;
         }
         at_the_kdc(name, &entries, &file, here, report);
@@ -79,8 +83,11 @@ pub fn run(args: &KeytabArgs, here: &DoctorContext, report: &mut Report) -> Resu
     Ok(())
 }
 
-/// The account that a service name belongs to: in Active Directory such a name logs nobody in, and has the keys of its
-/// account, which stands in the same keytab. `None` for a name that the KDC knows.
+/// Returns the Active Directory account that the service principal `name` belongs to.
+///
+/// In Active Directory, a service principal name cannot authenticate as a client. It shares the keys of its
+/// account, which appears in the same keytab. Returns `None` if there is no such account, or if the KDC knows
+/// `name` itself.
 pub fn account_of(name: &str, keytab: &Keytab, here: &DoctorContext) -> Option<String> {
     let (local, realm) = name.rsplit_once('@')?;
     let mut accounts = keytab.sharing(name).into_iter().filter(|other| !other.contains('/')).peekable();
@@ -90,7 +97,7 @@ pub fn account_of(name: &str, keytab: &Keytab, here: &DoctorContext) -> Option<S
     (knows(name) == Some(false)).then(|| accounts.find(|other| knows(other) == Some(true)))?
 }
 
-/// Reads a keytab, and says why it cannot be read or who else can.
+/// Reads a keytab. Adds a finding if it is unreadable, empty or accessible to other users.
 pub fn open(file: &Path, report: &mut Report) -> Option<Keytab> {
     report.fact("keytab", file.display().to_string());
     match keytab::read(file) {
@@ -104,7 +111,7 @@ pub fn open(file: &Path, report: &mut Report) -> Option<Keytab> {
                 );
             }
             if keytab.entries.is_empty() {
-                let what = format!("{} holds no key", file.display());
+                let what = format!("{} contains no keys", file.display());
                 report.find(Finding::error(Reason::KrbKeytab, what));
             }
             Some(keytab)
@@ -113,9 +120,10 @@ pub fn open(file: &Path, report: &mut Report) -> Option<Keytab> {
             let what = format!("{}: {why}", file.display());
             let cure = match file.strip_prefix("~") {
                 Ok(rest) => {
-                    format!("~ is a shell's word: write the whole path, such as $HOME/{}", rest.display())
+                    format!("~ is expanded only by a shell; use the absolute path instead, as printed by: \
+                         echo $HOME/{}", rest.display())
                 }
-                Err(_) => format!("as the user who logs in: ls -l {0} && klist -kte {0}", file.display()),
+                Err(_) => format!("check the file as the user who authenticates with it: ls -l {0} && klist -kte {0}", file.display()),
             };
             report.find(Finding::error(Reason::KrbKeytab, what).cure(cure));
             None
@@ -123,30 +131,32 @@ pub fn open(file: &Path, report: &mut Report) -> Option<Keytab> {
     }
 }
 
-/// Names that lead nowhere.
+/// Reports a principal whose host part no client would request: a literal `_HOST`, or a name with upper-case
+/// letters.
 pub fn shape(name: &str, report: &mut Report) {
     let (local, _) = name.rsplit_once('@').unwrap_or((name, ""));
     let Some((service, host)) = local.split_once('/') else { return };
     if host == "_HOST" {
-        let cure = format!("{service}/<the host's full name in lower case>, see hostname -f");
+        let cure = format!("use {service}/<fully qualified host name in lower case>; hostname -f prints the name");
         let what =
-            format!("{name}: _HOST is replaced between servers alone, never in a keytab or a Server section");
+            format!("{name}: _HOST is substituted only for authentication between servers, never in a \
+                 keytab or a Server section");
         report.find(Finding::error(Doc::HostName, what).cure(cure));
     } else if host.chars().any(char::is_uppercase) {
         let cure = format!("{service}/{}", host.to_lowercase());
-        let what = format!("{name}: clients ask for the host in lower case, and names are compared exactly");
+        let what = format!("{name}: clients request the host name in lower case, and principal names are case-sensitive");
         report.find(Finding::error(Doc::HostName, what).cure(cure));
     }
 }
 
-/// A principal that is not in the keytab.
+/// Reports that the keytab has no key for `name`, and suggests a similar principal if it has one.
 pub fn missing(name: &str, keytab: &Keytab, file: &Path, report: &mut Report) {
     let had = keytab.principals();
     let near = nearest(name, had.iter().map(String::as_str));
-    let what = format!("{} has no key of {name}; it has {}", file.display(), had.join(", "));
+    let what = format!("{} has no key for {name}; it contains {}", file.display(), had.join(", "));
     let cure = match near {
         Some(near) => format!("use principal {near}"),
-        None => format!("at the KDC: kadmin.local -q 'ktadd -norandkey -k {} {name}'", file.display()),
+        None => format!("on the KDC, run: kadmin.local -q 'ktadd -norandkey -k {} {name}'", file.display()),
     };
     report.find(Finding::error(Reason::KrbKeytab, what).cure(cure));
 }
@@ -157,7 +167,7 @@ fn types(entries: &[&Entry]) -> Vec<i32> {
     types
 }
 
-/// A name with the default realm behind it if it has none.
+/// Appends the default realm to `name` if it has no realm.
 pub fn qualified(name: &str, here: &DoctorContext) -> String {
     match (name.contains('@'), here.krb5.default_realm()) {
         (false, Some(realm)) => format!("{name}@{realm}"),
@@ -165,14 +175,14 @@ pub fn qualified(name: &str, here: &DoctorContext) -> String {
     }
 }
 
-/// What the KDC says to this principal and its keys.
+/// Checks a principal and its keys against the KDC.
 fn at_the_kdc(name: &str, entries: &[&Entry], file: &Path, here: &DoctorContext, report: &mut Report) {
     let Some((local, realm)) = name.rsplit_once('@') else { return };
     let Some(kdc) = kdcs::find(here, realm) else {
         if kdcs::by_dns(here, realm) {
-            return report.fact(format!("{name} at the KDC"), "not asked: DNS names the KDCs");
+            return report.fact(format!("{name} at the KDC"), "not checked: the KDCs are located through DNS");
         }
-        let what = format!("{name}: its keys are not compared, no KDC of {realm} answers");
+        let what = format!("{name}: the keys were not compared, because no KDC of {realm} answers");
         return report.find(
             Finding::warning(Doc::KdcUnreachable, what)
                 .cure(format!("oxkeeper doctor kerberos --realm {realm}")),
@@ -180,6 +190,8 @@ fn at_the_kdc(name: &str, entries: &[&Entry], file: &Path, here: &DoctorContext,
     };
     let (permitted, _) = permitted(&here.krb5);
     let look = Look { name, local, realm, entries, file, kdc, permitted };
+    // Start without pre-authentication. If the KDC requires it, it replies with error 25
+    // (`KDC_ERR_PREAUTH_REQUIRED`) and lists the encryption types of the principal's keys.
     let answer = look.question(None, &look.permitted);
     match answer {
         Ok(Answer::Error(error)) if error.code == 25 => look.prove(&error, report),
@@ -189,8 +201,10 @@ fn at_the_kdc(name: &str, entries: &[&Entry], file: &Path, here: &DoctorContext,
     }
 }
 
+/// Compares one principal's keytab entries with the KDC.
 struct Look<'a> {
     name: &'a str,
+    /// The principal without its realm.
     local: &'a str,
     realm: &'a str,
     entries: &'a [&'a Entry],
@@ -215,16 +229,18 @@ impl Look<'_> {
         self.kdc.ask(&question)
     }
 
+    /// Returns the remedy that tells the operator to export the keytab again.
     fn export(&self) -> String {
         format!(
-            "at the KDC: kadmin.local -q 'ktadd -norandkey -k {} {}' (FusionInsight and MRS: download the user's \
-             credentials again)",
+            "export the keytab again on the KDC: kadmin.local -q 'ktadd -norandkey -k {} {}' \
+             (FusionInsight and MRS: download the user's credentials again)",
             self.file.display(),
             self.name
         )
     }
 
-    /// The KDC wants a proof: the newest key of a type that it has.
+    /// Repeats the request with pre-authentication, using the newest key whose type both the KDC and this
+    /// machine support.
     fn prove(&self, error: &KdcError, report: &mut Report) {
         report.fact(format!("{} at the KDC", self.name), listed(&error.enctypes));
         let fits = |e: &&&Entry| error.enctypes.contains(&e.enctype) && self.permitted.contains(&e.enctype);
@@ -234,7 +250,7 @@ impl Look<'_> {
                 return;
             }
             let what = format!(
-                "{}: the KDC has keys of {}, the keytab of {}",
+                "{}: the KDC has keys of type {}, but the keytab has {}",
                 self.name,
                 listed(&error.enctypes),
                 listed(&types(self.entries))
@@ -243,9 +259,10 @@ impl Look<'_> {
         };
         match self.question(Some((key, error.time)), &[key.enctype]) {
             Ok(Answer::Reply(reply)) => self.compare(&reply, report),
+            // Error 24 is `KDC_ERR_PREAUTH_FAILED`: the key differs from the KDC's.
             Ok(Answer::Error(error)) if error.code == 24 => {
                 let what = format!(
-                    "{}: the KDC does not take the keytab's kvno {} {}",
+                    "{}: the KDC rejects the keytab's key (kvno {} {})",
                     self.name,
                     key.kvno,
                     enctype_name(key.enctype)
@@ -259,19 +276,22 @@ impl Look<'_> {
         }
     }
 
-    /// The KDC refuses before it looks at any key.
+    /// Reports a KDC error other than a failed pre-authentication.
     fn refused(&self, error: &KdcError, report: &mut Report) {
         let what = format!("{}: {} ({})", self.name, error_text(error.code), error.code);
+        // The codes are from RFC 4120: 6 is an unknown client, 14 an unsupported encryption type, 18 revoked
+        // credentials, 23 an expired password and 37 clock skew.
         match error.code {
             6 => unknown(self.name, &self.kdc, report),
             14 => self.no_common_type(report),
             18 => report.find(
                 Finding::error(Doc::PrincipalLocked, what)
-                    .cure(format!("at the KDC: kadmin.local -q 'modprinc -unlock +allow_tix {}'", self.name)),
+                    .cure(format!("on the KDC, run: kadmin.local -q 'modprinc -unlock +allow_tix {}'", self.name)),
             ),
             23 => report.find(Finding::error(Doc::KeyExpired, what).cure(format!(
-                "at the KDC: kadmin.local -q 'modprinc -pwexpire never {}' or change the password, then {}; for jobs \
-                 use a machine-machine user, which does not expire",
+                "on the KDC, run kadmin.local -q 'modprinc -pwexpire never {}', or change the password \
+                 and then {}; for jobs, use a service account whose password does not expire \
+                 (FusionInsight and MRS: a machine-machine user)",
                 self.name,
                 self.export()
             ))),
@@ -280,7 +300,8 @@ impl Look<'_> {
         }
     }
 
-    /// Which types the KDC has, one by one, beside those of this machine and of the keytab.
+    /// Reports that there is no common encryption type. Each type is offered to the KDC separately, so that
+    /// the finding can list the KDC's types next to those of this machine and the keytab.
     fn no_common_type(&self, report: &mut Report) {
         let has = |e: &i32| match self.question(None, &[*e]) {
             Ok(Answer::Error(error)) => error.code != 14,
@@ -292,7 +313,7 @@ impl Look<'_> {
         let common: Vec<i32> =
             kdc.iter().copied().filter(|e| self.permitted.contains(e) && keytab.contains(e)).collect();
         let what = format!(
-            "{}: this machine allows {}; the KDC's keys are {}; the keytab's are {}; common: {}",
+            "{}: this machine allows {}; the KDC has keys of type {}; the keytab has {}; in common: {}",
             self.name,
             listed(&self.permitted),
             listed(&kdc),
@@ -302,19 +323,19 @@ impl Look<'_> {
         let strong: Vec<i32> = kdc.iter().copied().filter(|e| !WEAK.contains(e)).collect();
         let cure = match strong.as_slice() {
             [] => format!(
-                "at the KDC: create AES keys (kadmin.local -q 'cpw -randkey {}'), then {}",
+                "create AES keys on the KDC (kadmin.local -q 'cpw -randkey {}'), then {}",
                 self.name,
                 self.export()
             ),
             strong => format!(
-                "in krb5.conf, [libdefaults]: permitted_enctypes = {}",
+                "set in [libdefaults] of krb5.conf: permitted_enctypes = {}",
                 listed(strong).replace(", ", " ")
             ),
         };
         report.find(Finding::error(Reason::KrbEnctype, what).cure(cure));
     }
 
-    /// The KDC encrypted its answer with its own key of this principal.
+    /// Tries to decrypt the KDC's reply with each key in the keytab, and reports the mismatch if none works.
     fn compare(&self, reply: &Reply, report: &mut Report) {
         if let Some(times) = self.entries.iter().find_map(|entry| reply.open(entry)) {
             return self.lives(times, report);
@@ -328,7 +349,9 @@ impl Look<'_> {
         }
         let held: Vec<String> =
             self.entries.iter().map(|e| format!("kvno {} {}", e.kvno, enctype_name(e.enctype))).collect();
-        let what = format!("{}: the KDC has {has}, the keytab has {}", self.name, held.join(", "));
+        let what = format!("{}: the KDC has {has}, but the keytab has {}", self.name, held.join(", "));
+        // If the keytab has an entry with the same version and type, the key itself is wrong. Otherwise the
+        // key is missing.
         let same = |e: &&&Entry| e.enctype == enctype && kvno.is_none_or(|k| k == e.kvno);
         let reason = match self.entries.iter().find(same) {
             Some(_) => Reason::KrbWrongKey,
@@ -337,8 +360,10 @@ impl Look<'_> {
         report.find(Finding::error(reason, what).cure(self.export()));
     }
 
-    /// Number and type of the principal's key at the KDC. MIT's KDC leaves the number out of the client's part and
-    /// has it in tickets: a ticket of the principal for itself shows it.
+    /// Returns the version number and encryption type of the principal's key at the KDC.
+    ///
+    /// The MIT KDC omits the version number from the client's part of a reply, but includes it in tickets. So
+    /// if it is missing, this requests a ticket with the principal itself as the service.
     fn own_key(&self, reply: &Reply) -> (Option<u32>, i32) {
         if reply.client_kvno.is_some() {
             return (reply.client_kvno, reply.client_enctype);
@@ -349,14 +374,14 @@ impl Look<'_> {
         }
     }
 
-    /// The key is the KDC's. For how long?
+    /// Reports that the key matches the KDC's, and adds a finding if it has expired or expires soon.
     fn lives(&self, times: TicketTimes, report: &mut Report) {
-        report.fact(format!("{} key", self.name), "the KDC's");
+        report.fact(format!("{} key", self.name), "matches the KDC's key");
         let Some(ends) = times.key_ends else { return };
         let left = ends - now();
         let what = match left {
-            i64::MIN..=0 => format!("{}: ended {} days ago", self.name, -left / DAY_S),
-            left => format!("{}: ends in {} days", self.name, left / DAY_S),
+            i64::MIN..=0 => format!("{}: expired {} days ago", self.name, -left / DAY_S),
+            left => format!("{}: expires in {} days", self.name, left / DAY_S),
         };
         if left <= 0 {
             report.find(Finding::error(Doc::KeyExpired, what));
@@ -366,7 +391,8 @@ impl Look<'_> {
     }
 }
 
-/// The KDC does not know a principal: perhaps it knows one that is written a little otherwise.
+/// Reports that the KDC does not know `name`. Suggests the lower-case form or the form without a host if the
+/// KDC knows one of those.
 pub fn unknown(name: &str, kdc: &Kdc, report: &mut Report) {
     let Some((local, realm)) = name.rsplit_once('@') else { return };
     let lower = local.to_lowercase();
@@ -377,8 +403,8 @@ pub fn unknown(name: &str, kdc: &Kdc, report: &mut Report) {
     report.find(match near {
         Some(near) => finding.cure(format!("use {near}@{realm}, which the KDC knows")),
         None => finding.cure(format!(
-            "at the KDC: kadmin.local -q 'listprincs {short}*' lists what there is; kadmin.local -q 'addprinc -randkey \
-             {name}' adds it"
+            "on the KDC, list similar principals with kadmin.local -q 'listprincs {short}*', or add \
+             this one with kadmin.local -q 'addprinc -randkey {name}'"
         )),
     });
 }

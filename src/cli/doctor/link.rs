@@ -1,9 +1,9 @@
-//! Looking into a running server: a session of our own, with or without a login, and walks over znodes.
+//! The client session that doctor checks use to read ACLs from a running server.
 //!
 //! # Invariants
 //!
-//! * Only reads are sent.
-//! * Every wait is bounded; a walk ends after [`MOST`] znodes or [`WALK`].
+//! * No znode is modified.
+//! * Every wait has a timeout, and a walk stops after `MAX_WALK_ZNODES` znodes or `MAX_WALK_TIME`.
 
 use std::time::{Duration, Instant};
 
@@ -15,21 +15,21 @@ use crate::client::{Blocking, ClientError};
 use crate::error::Code;
 use crate::types::Acl;
 
-/// Longest wait for a session.
+/// How long to wait for the session to be established.
 const CONNECT: Duration = Duration::from_secs(5);
-/// Most znodes of a walk.
+/// Maximum number of znodes that a walk visits.
 pub const MOST: usize = 20_000;
-/// Longest walk.
+/// Maximum duration of a walk.
 const WALK: Duration = Duration::from_secs(5);
 
-/// A session to look with.
+/// A session with the server under examination. It is closed on drop.
 pub struct Link {
     session: Blocking,
-    /// How the server was named.
+    /// The connect string, for use in messages.
     pub server: String,
 }
 
-/// Opens a session; what keeps it from opening is a finding.
+/// Opens a session. On failure, adds a finding and returns `None`.
 pub fn open(
     args: &ConnectionArgs,
     properties: &[String],
@@ -58,17 +58,20 @@ impl Link {
         &self.session
     }
 
-    /// A znode's ACL.
+    /// Reads the ACL of a znode.
     ///
     /// # Errors
     ///
-    /// What the server said.
+    /// Fails if the server refuses the request or the connection is lost.
     pub fn acl(&self, path: &str) -> Result<Vec<Acl>, ClientError> {
         self.session.wait(self.session.client().get_acl(path)).map(|(list, _)| list)
     }
 
-    /// Visits `root` and what is below it, as far as it may be read; false if the walk was cut short. It goes level by
-    /// level, unlike [`Walk`](crate::cli::walking::Walk): a sample has to show the top of the tree.
+    /// Calls `visit` for `root` and each descendant whose ACL is readable. Returns `false` if a limit ended
+    /// the walk early.
+    ///
+    /// Unlike [`Walk`](crate::cli::walking::Walk), this is breadth-first, so that an incomplete walk still
+    /// covers the top of the tree.
     pub fn walk(&self, root: &str, mut visit: impl FnMut(&str, &[Acl])) -> bool {
         let begun = Instant::now();
         let (mut paths, mut at) = (vec![root.to_owned()], 0);
@@ -95,7 +98,7 @@ impl Drop for Link {
     }
 }
 
-/// Says why a znode's ACL cannot be had.
+/// Adds a finding that explains why the ACL of `path` could not be read.
 pub fn unreadable(path: &str, error: &ClientError, report: &mut Report) {
     let what = format!("{path}: {error}");
     report.find(match error.code() {

@@ -1,8 +1,6 @@
-//! `oxkeeper doctor map <principal>`: from a principal to the id of ACLs, rule by rule.
+//! `oxkeeper doctor map <principal>`, which shows rule by rule how a principal is mapped to an ACL id.
 //!
-//! # Invariants
-//!
-//! * The server's own mapping decides; this only prints its steps.
+//! The mapping is done by the same code that the server uses. This module only prints its steps.
 
 use clap::Args;
 
@@ -12,7 +10,7 @@ use super::report::{Finding, Report};
 use crate::auth::names::NamePolicy;
 use crate::auth::reason::Reason;
 
-/// Show which ACL id the auth_to_local rules give a principal
+/// Show which ACL id the auth_to_local rules map a principal to
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor map hbase/h1@EXAMPLE.COM --config /etc/oxkeeper/zoo.cfg")]
@@ -21,11 +19,11 @@ pub struct MapArgs {
     pub principal: String,
 }
 
-/// Looks.
+/// Maps the principal and adds each step to `report`.
 ///
 /// # Errors
 ///
-/// The rules themselves cannot be read.
+/// Fails if the name mapping rules are invalid.
 pub fn run(args: &MapArgs, here: &DoctorContext, report: &mut Report) -> Result<(), Usage> {
     let realm = here.krb5.default_realm();
     let policy = NamePolicy::new(&here.settings.auth, realm).map_err(|e| Usage(e.to_string()))?;
@@ -33,7 +31,7 @@ pub fn run(args: &MapArgs, here: &DoctorContext, report: &mut Report) -> Result<
     report.fact("principal", &explained.principal);
     report.fact("default realm", realm.unwrap_or("none"));
     report.fact("realms that rules map", explained.mapped_realms.join(", "));
-    let others = if policy.takes_other_realms() { "known by their full principals" } else { "refused" };
+    let others = if policy.takes_other_realms() { "accepted, with the full principal as their id" } else { "refused" };
     report.fact("users of other realms", others);
     for (rule, became) in &explained.tried {
         report.fact(rule, became.to_string());
@@ -52,7 +50,7 @@ pub fn run(args: &MapArgs, here: &DoctorContext, report: &mut Report) -> Result<
     Ok(())
 }
 
-/// The line that lets this principal in.
+/// Returns the `zoo.cfg` line that would admit `principal`, if it was refused because of its realm.
 fn cure(reason: Reason, principal: &str, mut realms: Vec<String>) -> Option<String> {
     if reason != Reason::NameRealm {
         return None;
@@ -60,7 +58,7 @@ fn cure(reason: Reason, principal: &str, mut realms: Vec<String>) -> Option<Stri
     let (_, realm) = principal.rsplit_once('@')?;
     realms.push(realm.to_owned());
     Some(format!(
-        "if {realm} is to be trusted, write into zoo.cfg: kerberos.allowedRealms={}",
+        "if you trust {realm}, set in zoo.cfg: kerberos.allowedRealms={}",
         realms.join(",")
     ))
 }

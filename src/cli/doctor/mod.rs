@@ -1,13 +1,14 @@
-//! `oxkeeper doctor`: why a login, a ticket, a certificate or an ACL does not do what it should.
+//! `oxkeeper doctor`, which diagnoses problems with authentication, tickets, certificates and ACLs.
 //!
-//! Each sub-command looks at one thing where it is (KDC, keytab, JAAS file, resolver, server) and says what is wrong
-//! with a stable code, its cause in a sentence and a cure to copy and paste.
+//! Each subcommand examines one component directly, such as the KDC, a keytab, a JAAS file, the resolver or a
+//! server. Each problem is reported with a stable code, a one-sentence cause and a remedy, which is a command
+//! or setting to copy where possible.
 //!
 //! # Invariants
 //!
-//! * Nothing is changed anywhere: no file, no KDC, no znode.
+//! * No file, KDC entry or znode is modified.
 //! * No secret is printed.
-//! * Exit code 0: healthy, 1: something was found, 2: wrong usage.
+//! * The exit status is 0 if no problem was found, 1 if one was, and 2 for a usage error.
 
 mod acl;
 mod acl_audit;
@@ -33,29 +34,29 @@ use clap::{Args, Subcommand};
 use context::DoctorContext;
 use report::Report;
 
-/// Exit code of a wrong usage.
+/// Exit status for a usage error.
 const WRONG_USAGE: i32 = 2;
 
-/// What was asked cannot be looked at: what is missing.
+/// The check cannot run because an argument is missing or invalid. Holds the message for the user.
 #[derive(Debug)]
 pub struct Usage(pub String);
 
 /// Diagnose problems with Kerberos, TLS and ACLs
 ///
-/// Each finding has a stable code, a cause and a remedy. Nothing is changed. Exits with status 0 if nothing was
-/// found, 1 if something was, and 2 if the arguments are wrong.
+/// Each problem is reported with a stable code, a cause and a remedy. Nothing is modified. Exits with status
+/// 0 if no problem was found, 1 if a problem was found, and 2 if the arguments are invalid.
 #[derive(Debug, Clone, Args)]
 pub struct DoctorArgs {
-    /// The server's zoo.cfg, for its keytab, JAAS file, rules and ports
+    /// Take the keytab, JAAS file, name mapping rules and ports from this zoo.cfg
     #[arg(long, value_name = "ZOO_CFG", global = true)]
     config: Option<PathBuf>,
-    /// Set a system property, as on Java's command line
+    /// Set a system property, as on the Java command line
     #[arg(short = 'D', value_name = "NAME=VALUE", global = true)]
     property: Vec<String>,
-    /// Examine this krb5.conf instead of the one that would be read
+    /// Use this krb5.conf instead of the configured or default one
     #[arg(long, value_name = "FILE", global = true)]
     krb5_conf: Option<PathBuf>,
-    /// Print JSON
+    /// Print the report as JSON
     #[arg(long, global = true)]
     json: bool,
     #[command(subcommand)]
@@ -75,9 +76,10 @@ enum What {
     Sessions(sessions::SessionsArgs),
 }
 
-/// Runs `oxkeeper doctor`; the exit code.
+/// Runs `oxkeeper doctor` and returns the exit status.
 pub fn run(args: &DoctorArgs) -> i32 {
     let here = DoctorContext::new(args.config.clone(), &args.property, args.krb5_conf.clone());
+    // This changes the environment, so it must happen before any check starts a thread.
     here.adopt_krb5_conf();
     let mut report = Report::default();
     here.judge(&mut report);

@@ -1,9 +1,11 @@
-//! What a look ends with: findings, worst first, and the facts that were seen.
+//! The result of a doctor command: the problems found, most severe first, followed by the facts that were
+//! observed.
 //!
 //! # Invariants
 //!
-//! * Nothing secret is ever put into a report: keys are known by number and type, passwords not at all.
-//! * Texts of peers are printed without control characters.
+//! * A report never contains a secret. Keys are identified only by version number and type, and passwords
+//!   never appear.
+//! * Control characters are replaced in the text output, because it can include text from remote peers.
 
 use std::cmp::Reverse;
 use std::io::{self, Write};
@@ -13,31 +15,32 @@ use serde::Serialize;
 use super::codes::Code;
 use crate::config::Severity;
 
-/// Exit code when something was found.
+/// Exit status if at least one problem was found.
 const FOUND: i32 = 1;
 
-/// One thing that is wrong.
+/// One problem that a check found.
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
-    /// Errors keep somebody from working, warnings will.
+    /// An error means that something already fails. A warning means that it may fail later, or that security
+    /// is weakened.
     pub severity: Severity,
-    /// The stable code.
+    /// The stable code that identifies the kind of problem.
     pub code: &'static str,
-    /// What was found, with its names and numbers.
+    /// A description of this particular case, including the names and values involved.
     pub what: String,
-    /// One sentence.
+    /// A one-sentence explanation of this kind of problem.
     pub cause: &'static str,
-    /// To copy and paste.
+    /// The remedy, where possible as a command or setting to copy.
     pub cure: String,
 }
 
 impl Finding {
-    /// Something that keeps somebody from working.
+    /// Creates a finding for a problem that already causes failures.
     pub fn error(code: impl Into<Code>, what: impl Into<String>) -> Finding {
         Finding::new(Severity::Error, code.into(), what.into())
     }
 
-    /// Something that will, or that weakens the protection.
+    /// Creates a finding for a problem that may cause failures later, or that weakens security.
     pub fn warning(code: impl Into<Code>, what: impl Into<String>) -> Finding {
         Finding::new(Severity::Warning, code.into(), what.into())
     }
@@ -46,52 +49,52 @@ impl Finding {
         Finding { severity, code: code.name(), what, cause: code.cause(), cure: code.cure().to_owned() }
     }
 
-    /// The same with a cure for exactly this case.
+    /// Replaces the code's default remedy with one that is specific to this case.
     pub fn cure(mut self, cure: impl Into<String>) -> Finding {
         self.cure = cure.into();
         self
     }
 }
 
-/// Something that was seen.
+/// An observation that is reported whether or not there is a problem.
 #[derive(Clone, Debug, Serialize)]
 struct Fact {
     name: String,
     value: String,
 }
 
-/// What a look ends with.
+/// The findings and facts that a doctor command has collected.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     findings: Vec<Finding>,
     facts: Vec<Fact>,
-    /// Lines to be copied as they are: a batch of commands, a JAAS section.
+    /// Lines for the operator to copy verbatim, such as commands or a JAAS section.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     paste: Vec<String>,
 }
 
 impl Report {
-    /// Adds something that is wrong.
+    /// Adds a problem.
     pub fn find(&mut self, finding: Finding) {
         self.findings.push(finding);
     }
 
-    /// Adds something that was seen.
+    /// Adds an observation.
     pub fn fact(&mut self, name: impl Into<String>, value: impl Into<String>) {
         self.facts.push(Fact { name: name.into(), value: value.into() });
     }
 
-    /// Adds a line to be copied.
+    /// Adds a line for the operator to copy. These lines are printed at the end of the report.
     pub fn paste(&mut self, line: impl Into<String>) {
         self.paste.push(line.into());
     }
 
-    /// Whether nothing is wrong so far.
+    /// Returns whether no problem has been found so far.
     pub fn is_healthy(&self) -> bool {
         self.findings.is_empty()
     }
 
-    /// Prints it; the exit code: 0 healthy, 1 something found.
+    /// Prints the report and returns the exit status: 0 if no problem was found, and 1 otherwise.
     pub fn end(mut self, json: bool) -> i32 {
         self.findings.sort_by_key(|f| Reverse(f.severity));
         let out = &mut crate::cli::output::stdout();
@@ -101,7 +104,7 @@ impl Report {
                 .and_then(|()| writeln!(out)),
             false => self.print(out),
         };
-        // A closed pipe (`| head`) changes nothing about the verdict.
+        // Ignore write errors: a closed pipe, as with `| head`, must not change the exit status.
         let _ = written.and_then(|()| out.flush());
         if self.is_healthy() { 0 } else { FOUND }
     }
@@ -115,8 +118,8 @@ impl Report {
                 Severity::Note => "note",
             };
             writeln!(out, "{severity:<7}  {:<width$}  {}", finding.code, clean(&finding.what))?;
-            writeln!(out, "         cause: {}", finding.cause)?;
-            writeln!(out, "         cure:  {}", clean(&finding.cure))?;
+            writeln!(out, "         cause:  {}", finding.cause)?;
+            writeln!(out, "         remedy: {}", clean(&finding.cure))?;
         }
         if self.is_healthy() {
             writeln!(out, "healthy")?;
@@ -129,7 +132,7 @@ impl Report {
     }
 }
 
-/// Without control characters.
+/// Replaces each control character with `?`.
 fn clean(text: &str) -> String {
     text.chars().map(|c| if crate::types::text::is_control(c) { '?' } else { c }).collect()
 }

@@ -1,8 +1,8 @@
-//! `oxkeeper doctor sessions`: who is connected, since when, and until when its ticket lives.
+//! `oxkeeper doctor sessions`, which lists the connected clients, how long they have been connected, and when
+//! their tickets expire.
 //!
-//! # Invariants
-//!
-//! * The server is asked over its local rescue socket, by root; nobody else learns names of users.
+//! The list contains user names, so it is requested over the server's local rescue socket, which only root
+//! may use.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -19,39 +19,43 @@ use crate::auth::reason::Reason;
 use crate::limits::{RESCUE_PATIENCE_MS, SESSION_ROW_BYTES, SESSIONS_TOLD};
 use crate::server::telemetry::sessions::{SessionRow, Sessions};
 
-/// Sessions that are named one by one.
+/// Maximum number of sessions to list individually.
 const LISTED: usize = 200;
 
-/// List sessions and the expiry of their tickets (as root, on the server's host)
+/// List sessions and when their tickets expire (run as root on the server's host)
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor sessions --config /etc/oxkeeper/zoo.cfg")]
 pub struct SessionsArgs {
-    /// The server's rescue.socket [default: that of the configuration]
+    /// Path of the server's rescue socket [default: rescue.socket in --config]
     #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
 }
 
-/// Looks.
+/// Requests the session list from the server and adds it to `report`.
 ///
 /// # Errors
 ///
-/// No socket is named.
+/// Fails if neither the arguments nor the configuration specify a rescue socket.
 pub fn run(args: &SessionsArgs, here: &DoctorContext, report: &mut Report) -> Result<(), Usage> {
     let socket = args.socket.clone().or_else(|| here.settings.safety.rescue_socket.clone());
     let socket = socket.ok_or_else(|| {
-        Usage("the server tells its sessions over rescue.socket: set it in zoo.cfg, and name it by --config or --socket".into())
+        Usage("this command needs the server's rescue socket; set rescue.socket in zoo.cfg, then pass \
+             that file with --config or the socket with --socket".into())
     })?;
     let told = match ask(&socket) {
         Ok(told) => told,
         Err(why) => {
             let what = format!("{}: {why}", socket.display());
-            let cure = "as root, on the server's machine, with the server running and rescue.socket set";
+            let cure = "run this command as root on the server's host, and check that the server is running \
+                 with rescue.socket set";
             report.find(Finding::error(Doc::ServerUnreachable, what).cure(cure));
             return Ok(());
         }
     };
     report.fact("sessions", (told.sessions.len() + told.more).to_string());
+    // A session without SASL is worth a warning only if the server has a keytab or other sessions do use
+    // SASL.
     let logins = here.keytab().is_some() || told.sessions.iter().any(|row| row.mechanism.is_some());
     for row in told.sessions.iter().take(LISTED) {
         session(row, told.now_ms, logins, report);
@@ -71,23 +75,23 @@ fn ask(socket: &Path) -> Result<Sessions, String> {
     let most = u64::try_from(SESSIONS_TOLD * SESSION_ROW_BYTES).unwrap_or(u64::MAX);
     stream.take(most).read_to_string(&mut answer).map_err(wrong)?;
     match answer.split_once(' ') {
-        Some(("ok", json)) => serde_json::from_str(json).map_err(|e| format!("not understood: {e}")),
+        Some(("ok", json)) => serde_json::from_str(json).map_err(|e| format!("invalid reply: {e}")),
         Some((_, why)) => Err(format!("refused: {}", why.trim_end())),
-        None => Err("no answer".to_owned()),
+        None => Err("the server sent no reply".to_owned()),
     }
 }
 
 fn session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut Report) {
     let since = (now_ms - row.since_ms).max(0) / 1000;
-    let who = row.principal.as_deref().unwrap_or("no SASL login");
+    let who = row.principal.as_deref().unwrap_or("client without SASL");
     let mut value = format!("{who} from {}, connected for {since} s", row.peer);
     if let Some(ends) = row.ticket_ends {
         let left = ends - now_ms / 1000;
         match left > 0 {
-            true => value.push_str(&format!(", ticket lives {left} s")),
+            true => value.push_str(&format!(", ticket valid for {left} s")),
             false => {
                 let what = format!(
-                    "{}: {who} from {} logged in {since} s ago, its ticket ended {} s ago",
+                    "{}: {who} from {} authenticated {since} s ago, and its ticket expired {} s ago",
                     row.session, row.peer, -left
                 );
                 report.find(Finding::warning(Doc::TicketEnded, what));
@@ -95,7 +99,7 @@ fn session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut Report) {
         }
     }
     if row.mechanism.is_none() && logins {
-        let what = format!("{} from {} has no sasl identity", row.session, row.peer);
+        let what = format!("{} from {} has not authenticated with SASL", row.session, row.peer);
         report.find(Finding::warning(Doc::Stranger, what));
     }
     report.fact(&row.session, value);
@@ -105,7 +109,7 @@ fn refusals(told: &Sessions, report: &mut Report) {
     for (code, count) in &told.refusals {
         report.fact(format!("refused {code}"), count.to_string());
         if code == Reason::KrbReplay.code() {
-            report.find(Finding::warning(Doc::Replays, format!("{count} logins since the start")));
+            report.find(Finding::warning(Doc::Replays, format!("{count} attempts refused since the server started")));
         }
     }
 }

@@ -1,9 +1,11 @@
-//! `oxkeeper doctor tls`: stores, certificates and what the ports really present.
+//! `oxkeeper doctor tls`, which checks the configured key stores and trust stores, and the certificates that
+//! the TLS ports actually present.
 //!
 //! # Invariants
 //!
-//! * Handshakes are begun and given up; no session is opened.
-//! * A peer's certificate is looked at whoever signed it: what it says is told, not trusted.
+//! * A connection is closed after the TLS handshake. No session is opened and no credentials are sent.
+//! * The server's certificate is deliberately not verified, so that an invalid one can be examined. Its
+//!   contents are only reported, never trusted.
 
 use std::net::TcpStream;
 use std::time::Duration;
@@ -25,31 +27,31 @@ use crate::tls::hosts::{is_for, server_name, shown};
 use crate::tls::material::Material;
 use crate::tls::store;
 
-/// Longest wait for a connection or a handshake's step.
+/// Timeout for a DNS lookup, a connection attempt or one step of a handshake.
 const LIMIT: Duration = Duration::from_secs(2);
-/// Ends of certificates that are worth a word, days.
+/// A warning is reported if a certificate expires within this many days.
 const WARN_DAYS: i64 = 30;
 const DAY_S: i64 = 86_400;
 const VERSIONS: [(SslVersion, &str); 2] = [(SslVersion::TLS1_2, "TLS 1.2"), (SslVersion::TLS1_3, "TLS 1.3")];
 
-/// Check key stores and certificates, and what each TLS port presents
+/// Check key stores and trust stores, and the certificate that each TLS port presents
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor tls --config /etc/oxkeeper/zoo.cfg")]
 pub struct TlsArgs {
-    /// A server to look at: host:port [default: secureClientPort of the configuration]
+    /// Server to check [default: the secureClientPort in --config, on localhost]
     #[arg(long, value_name = "HOST:PORT")]
     pub server: Option<String>,
 }
 
-/// Looks.
+/// Checks the stores and ports and adds the results to `report`.
 ///
 /// # Errors
 ///
-/// Nothing to look at is named.
+/// Fails if neither `--server` nor `--config` was given.
 pub fn run(args: &TlsArgs, here: &DoctorContext, report: &mut Report) -> Result<(), Usage> {
     if here.config.is_none() && args.server.is_none() {
-        return Err(Usage("name a server (--server host:port), or its configuration (--config)".into()));
+        return Err(Usage("specify a server with --server host:port, or its configuration with --config".into()));
     }
     let settings = &here.settings;
     let port = settings.client.secure_client_port.filter(|_| here.config.is_some());
@@ -75,7 +77,7 @@ pub fn run(args: &TlsArgs, here: &DoctorContext, report: &mut Report) -> Result<
     Ok(())
 }
 
-/// The files of the configuration, as the server would load them.
+/// Loads the configured stores as the server would, and checks when their certificates expire.
 fn stores(side: &TlsSide, prefix: &str, report: &mut Report) {
     for (name, store) in [("key store", &side.key_store), ("trust store", &side.trust_store)] {
         kind(name, store, report);
@@ -87,7 +89,7 @@ fn stores(side: &TlsSide, prefix: &str, report: &mut Report) {
             }
             for der in material.trusted.iter() {
                 if let Ok(authority) = Certificate::read(der) {
-                    let name = authority.name().unwrap_or_else(|_| "an authority".to_owned());
+                    let name = authority.name().unwrap_or_else(|_| "unnamed CA".to_owned());
                     ending(&format!("trusted {name}"), authority.not_after, report);
                 }
             }
@@ -104,25 +106,26 @@ fn kind(name: &str, of: &Store, report: &mut Report) {
     }
 }
 
+/// Reports when the certificate `what` expires. `ends` is in seconds since the Unix epoch.
 fn ending(what: &str, ends: i64, report: &mut Report) {
     let left = ends - now();
     match left / DAY_S {
         _ if left <= 0 => {
-            let what = format!("{what} ended {} days ago", -left / DAY_S);
+            let what = format!("{what} expired {} days ago", -left / DAY_S);
             report.find(Finding::error(Reason::TlsExpired, what));
         }
         days if days < WARN_DAYS => {
-            report.find(Finding::warning(Doc::TlsEnds, format!("{what} ends in {days} days")));
+            report.find(Finding::warning(Doc::TlsEnds, format!("{what} expires in {days} days")));
         }
-        days => report.fact(what, format!("lives {days} days")),
+        days => report.fact(what, format!("valid for {days} more days")),
     }
 }
 
-/// One port, by each version.
+/// Tries a handshake with each TLS version, and checks the certificate that `server` presents.
 fn listener(server: &str, report: &mut Report) {
     let Some((host, port)) = server.rsplit_once(':').and_then(|(h, p)| Some((h, p.parse().ok()?))) else {
         return report
-            .find(Finding::error(Doc::ServerUnreachable, format!("{server}: not of the form host:port")));
+            .find(Finding::error(Doc::ServerUnreachable, format!("{server}: expected an address of the form host:port")));
     };
     let address = match addresses(host, port, LIMIT) {
         Ok(found) => found.first().copied(),
@@ -152,7 +155,7 @@ fn listener(server: &str, report: &mut Report) {
     match names {
         Some((subject, ends, certificate)) => {
             let hosts = shown(&certificate);
-            report.fact(format!("{server} certificate"), format!("{subject}; for {hosts}"));
+            report.fact(format!("{server} certificate"), format!("{subject}; issued for {hosts}"));
             ending(&format!("{server} certificate"), ends, report);
             let asked = [host.to_owned(), address.ip().to_string()];
             if !asked
@@ -162,7 +165,7 @@ fn listener(server: &str, report: &mut Report) {
             {
                 let what = format!("{server} presents a certificate for {hosts}");
                 let cure =
-                    format!("issue it with subject alternative name DNS:{host} or IP:{}", address.ip());
+                    format!("reissue the certificate with the subject alternative name DNS:{host} or IP:{}", address.ip());
                 report.find(Finding::warning(Reason::TlsHost, what).cure(cure));
             }
         }
@@ -170,15 +173,16 @@ fn listener(server: &str, report: &mut Report) {
             let what = format!("{server}: {}", failures.first().map_or("no certificate", String::as_str));
             report.find(
                 Finding::error(Reason::TlsHandshake, what)
-                    .cure("check that this is a TLS port, and the server's log"),
+                    .cure("check that this port uses TLS, and look for errors in the server's log"),
             );
         }
     }
 }
 
-/// Subject, last second, and the certificate itself.
+/// A certificate's subject, its expiry in seconds since the Unix epoch, and the certificate itself.
 type Presented = (String, i64, CertificateDer<'static>);
 
+/// The result of a handshake in which the server accepted the TLS version.
 struct Seen {
     how: String,
     presented: Option<Presented>,
@@ -200,10 +204,11 @@ fn shake(stream: TcpStream, version: SslVersion) -> Result<Seen, String> {
             let cipher = stream.ssl().current_cipher().map_or("no cipher", |c| c.name());
             Ok(Seen { how: format!("yes, {cipher}"), presented: presented(stream.ssl()) })
         }
-        // Without a certificate of ours the server may give up behind its own.
+        // No client certificate is sent, so a server that requires one aborts the handshake. By then it has
+        // already sent its own certificate, which can still be examined.
         Err(HandshakeError::Failure(half)) => match presented(half.ssl()) {
             Some(seen) => Ok(Seen {
-                how: format!("yes, and a client certificate is demanded ({})", half.error()),
+                how: format!("yes, but a client certificate is required ({})", half.error()),
                 presented: Some(seen),
             }),
             None => Err(format!("no: {}", half.error())),

@@ -1,9 +1,10 @@
-//! Transactions as text and as JSON.
+//! Prints the transactions of a log file as text or JSON.
 //!
 //! # Invariants
 //!
-//! * The text of a whole log equals TxnLogToolkit's, in UTC and the language en, except that control characters
-//!   are escaped: always in paths and ids, and on a terminal also in data and in the raw parts of a multi.
+//! * For an undamaged log, the text output equals that of ZooKeeper's `TxnLogToolkit` run in UTC with an
+//!   English locale. The only difference is that control characters are escaped: always in paths and ids, and
+//!   on a terminal also in znode data and in the raw operations of a multi.
 
 use super::Stop;
 use crate::cli::output::Destination;
@@ -22,7 +23,7 @@ use std::fmt::Write as _;
 use std::io::Write;
 use std::path::Path;
 
-/// Prints a whole log file.
+/// Prints all transactions in the log file at `path`.
 pub(super) fn dump(
     path: &Path,
     as_json: bool,
@@ -32,7 +33,7 @@ pub(super) fn dump(
     let disk = RealDisk::new();
     let mut reader = SegmentReader::open(&disk, path).map_err(|e| Stop::File(e.to_string()))?;
     if reader.header() != HeaderState::Good {
-        return Err(Stop::File(format!("{} is no transaction log", path.display())));
+        return Err(Stop::File(format!("{} is not a transaction log", path.display())));
     }
     if !as_json {
         let (version, database) = header(&disk, path)?;
@@ -51,7 +52,7 @@ pub(super) fn dump(
     let end = reader.end();
     if let Some((at, flaw)) = end.and_then(|e| Some((e.offset, e.flaw?))) {
         return Err(Stop::File(format!(
-            "{}: {} at offset {at}, behind {count} transactions, the last of them {}",
+            "{}: {} at offset {at}, after {count} transactions; the last valid zxid is {}",
             path.display(),
             flaw.text(),
             last.unwrap_or(Zxid::ZERO),
@@ -63,10 +64,12 @@ pub(super) fn dump(
     Ok(())
 }
 
+/// Reads the format version and the database id from the file header.
 fn header(disk: &RealDisk, path: &Path) -> Result<(i32, i64), Stop> {
     let mut head = [0; 16];
     let read = disk.open_read(path).and_then(|f| f.read_at(&mut head, 0));
     read.map_err(|e| Stop::File(e.to_string()))?;
+    // The header is a 4-byte magic number, a 4-byte version and an 8-byte database id, all big-endian.
     let [_, _, _, _, version @ .., _, _, _, _, _, _, _, _] = head;
     let [.., a, b, c, d, e, f, g, h] = head;
     Ok((i32::from_be_bytes(version), i64::from_be_bytes([a, b, c, d, e, f, g, h])))
@@ -92,7 +95,7 @@ fn print(
     Ok(())
 }
 
-/// `TxnLogToolkit.printTxn`.
+/// Formats a transaction like `TxnLogToolkit.printTxn`.
 pub(in crate::cli) fn line(record: &Record, destination: Destination) -> String {
     let h = &record.header;
     format!(
@@ -106,7 +109,7 @@ pub(in crate::cli) fn line(record: &Record, destination: Destination) -> String 
     )
 }
 
-/// `11/20/26, 9:03:33 AM UTC`.
+/// Formats a timestamp in the form `11/20/26, 9:03:33 AM UTC`.
 fn date(millis: i64) -> String {
     let iso = java_iso8601(millis);
     let number = |from: usize, to: usize| iso.get(from..to).and_then(|t| t.parse::<u32>().ok()).unwrap_or(0);
@@ -116,7 +119,7 @@ fn date(millis: i64) -> String {
     format!("{}/{}/{:02}, {hour}:{rest} {half} UTC", number(5, 7), number(8, 10), number(2, 4))
 }
 
-/// `Request.op2String`.
+/// Returns the name of a transaction type, like `Request.op2String`.
 fn kind_name(number: i32) -> String {
     match (number, OpCode::from_number(number)) {
         (kind::ERROR, _) => "error".into(),
@@ -126,8 +129,10 @@ fn kind_name(number: i32) -> String {
     }
 }
 
-/// `TxnLogToolkit.getFormattedTxnStr`: creates, sets and multis by hand, the rest by the
-/// records' own `toString`, which ends with a line feed.
+/// Formats a transaction's body like `TxnLogToolkit.getFormattedTxnStr`.
+///
+/// That method has custom formats for create, setData and multi. For all other types it uses the record's
+/// `toString`, whose result ends with a line feed.
 fn text(txn: &Txn, destination: Destination) -> String {
     match txn {
         Txn::Create(c) => format!("{},{},{}", create(c, destination), c.ephemeral, c.parent_cversion),
@@ -165,6 +170,7 @@ fn create(c: &CreateTxn, destination: Destination) -> String {
     )
 }
 
+/// Formats one operation of a multi. As in `TxnLogToolkit`, its serialized body is printed as raw text.
 fn part(p: &SubTxn, destination: Destination) -> String {
     let mut body = Vec::new();
     txn::encode_body(&p.txn, &mut body);
@@ -175,7 +181,7 @@ fn acl_text(a: &Acl) -> String {
     format!("{},s{{{},{}}}", a.perms, quoted(&a.id.scheme), quoted(&a.id.id))
 }
 
-/// `ToStringOutputArchive.escapeString`.
+/// Escapes a string like `ToStringOutputArchive.escapeString`, including the leading `'`.
 fn quoted(s: &str) -> String {
     let mut text = String::from("'");
     for c in s.chars() {
@@ -189,7 +195,7 @@ fn quoted(s: &str) -> String {
     escape(&text).into_owned()
 }
 
-/// One transaction as JSON.
+/// Converts a transaction to a JSON object. `offset` is its position in the file.
 fn object(record: &Record, offset: u64) -> Value {
     let h = &record.header;
     let mut o = json!({

@@ -1,9 +1,12 @@
-//! `oxkeeper dump log|snapshot <file>`: what a file of the data directory holds, as the
-//! reference's TxnLogToolkit and SnapshotFormatter print it, or as JSON, one object a line.
+//! `oxkeeper dump log|snapshot <file>`, which prints the contents of a transaction log or a snapshot.
+//!
+//! The text formats match ZooKeeper's `TxnLogToolkit` and `SnapshotFormatter`. With `--json`, the output is
+//! one JSON object per line.
 //!
 //! # Invariants
 //!
-//! * Files are only read. What was printed before an error is what the file holds before it.
+//! * Files are only read.
+//! * If a file is damaged, the output before the error message is the file's content up to the damage.
 
 pub(super) mod log;
 mod snapshot;
@@ -31,36 +34,36 @@ enum What {
     #[command(after_help = "Examples:
   oxkeeper dump log version-2/log.100000001")]
     Log {
-        /// log.<zxid>
+        /// The transaction log, usually named log.ZXID
         file: PathBuf,
         /// Print one JSON object per line
         #[arg(long)]
         json: bool,
     },
-    /// Print the znodes and sessions of a snapshot, compressed or not
+    /// Print the znodes and sessions in a snapshot, which may be compressed
     #[command(after_help = "Examples:
   oxkeeper dump snapshot version-2/snapshot.100000000 --json")]
     Snapshot {
-        /// snapshot.<zxid>[.gz|.snappy]
+        /// The snapshot, usually named snapshot.ZXID, optionally with the suffix .gz or .snappy
         file: PathBuf,
-        /// Print data (Base64) instead of its length
+        /// Print each znode's data in Base64 instead of its length
         #[arg(short = 'd', long)]
         data: bool,
         /// Print one JSON object per line
         #[arg(long, conflicts_with = "data")]
         json: bool,
-        /// Names and sizes in the JSON of ncdu, as SnapshotFormatter -json prints them
+        /// Print names and sizes in ncdu's JSON format, like SnapshotFormatter -json
         #[arg(long, conflicts_with_all = ["data", "json"])]
         ncdu: bool,
     },
 }
 
-/// Why a dump ended early.
+/// The reason why a dump ended early.
 #[derive(Debug)]
 enum Stop {
-    /// The file: a sentence.
+    /// The file is unreadable or damaged. Holds the message for the user.
     File(String),
-    /// Nobody reads what is printed any more.
+    /// Writing the output failed, for example because the pipe was closed.
     Output(io::Error),
 }
 
@@ -70,11 +73,11 @@ impl From<io::Error> for Stop {
     }
 }
 
-/// Runs `oxkeeper dump`; returns the exit code.
+/// Runs `oxkeeper dump` and returns the exit status.
 pub fn run(args: &DumpArgs) -> i32 {
     let destination = Destination::of_stdout();
     let mut out = BufWriter::new(match args.what {
-        // The only format that shows data as it is; the others use Base64.
+        // The text format of a log is the only one that prints znode data unencoded. The others use Base64.
         What::Log { json: false, .. } => destination.stdout(),
         _ => Box::new(output::stdout()),
     });
@@ -85,9 +88,10 @@ pub fn run(args: &DumpArgs) -> i32 {
     };
     match done.and_then(|()| out.flush().map_err(Stop::Output)) {
         Ok(()) => 0,
+        // The reader has seen enough, as with `| head`. This is not a failure.
         Err(Stop::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => 0,
         Err(Stop::Output(e)) => {
-            eprintln!("cannot print: {e}");
+            eprintln!("cannot write the output: {e}");
             1
         }
         Err(Stop::File(text)) => {
@@ -98,7 +102,8 @@ pub fn run(args: &DumpArgs) -> i32 {
     }
 }
 
-/// The snapshot that a path names. A name of another form is read as a plain one.
+/// Derives a snapshot's zxid and compression from its file name. If the name is not of the standard form, the
+/// zxid is -1 and the compression follows from the extension alone.
 fn snapshot_file(path: &Path) -> SnapshotFile {
     let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     let (zxid, compression) = snapshot_zxid(&name).unwrap_or_else(|| {

@@ -1,8 +1,6 @@
-//! What the answers of an ensemble mean for a configuration. Pure.
+//! Compares a configuration with the replies of a running ensemble. This module does no I/O.
 //!
-//! # Invariants
-//!
-//! * Each finding is one sentence with the figures it rests on.
+//! Each finding is a single sentence that includes the values it is based on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,19 +13,20 @@ use crate::client::ConnectString;
 use crate::config::quorum::{Ensemble, Member, MemberKind};
 use crate::config::settings::Settings;
 
-/// What a finding means.
+/// The outcome of one comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Weight {
+    /// The configuration and the ensemble agree.
     Agrees,
-    /// It could not be asked, or is worth knowing.
+    /// Something could not be compared, or is worth knowing. The check still passes.
     Note,
-    /// It does not agree: do not go on.
+    /// The configuration and the ensemble disagree, or the ensemble is unhealthy. The check fails.
     Differs,
 }
 
 impl Weight {
-    /// The word in front of its line.
+    /// Returns the label that is printed at the start of the finding's line.
     pub fn word(self) -> &'static str {
         match self {
             Weight::Agrees => "ok",
@@ -37,12 +36,12 @@ impl Weight {
     }
 }
 
-/// One finding.
+/// One finding of the comparison.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Line {
-    /// What it means.
+    /// Whether the finding is a match, a note or a difference.
     pub weight: Weight,
-    /// The sentence.
+    /// The message for the operator.
     pub text: String,
 }
 
@@ -55,14 +54,17 @@ impl Line {
         Line { weight: Weight::Note, text }
     }
 
-    /// Something that forbids to go on.
+    /// Creates a finding that makes the check fail.
     pub fn differs(text: String) -> Line {
         Line { weight: Weight::Differs, text }
     }
 }
 
-/// All findings. `settings` is what this configuration says, if it says anything sound; `members` is `None` where the
-/// servers keep no list of them.
+/// Runs all comparisons and returns their findings.
+///
+/// `settings` is `None` if the local configuration has errors. `members` is the member list of the running
+/// ensemble: `Ok(None)` if the servers do not publish one (ZooKeeper 3.4), and `Err` with the reason if it
+/// could not be read.
 pub fn judge(
     settings: Option<&Settings>,
     servers: &[Probe],
@@ -71,6 +73,8 @@ pub fn judge(
 ) -> Vec<Line> {
     let mut lines = Vec::new();
     let theirs = members.as_ref().ok().and_then(Option::as_ref);
+    // ZooKeeper 3.4 publishes no member list, so the local configuration determines how many members to
+    // expect.
     let expected = match members {
         Ok(None) => settings.map(|s| &s.quorum.ensemble),
         _ => theirs,
@@ -81,7 +85,7 @@ pub fn judge(
     epochs(servers, &mut lines);
     synced(servers, expected, plan, &mut lines);
     let Some(settings) = settings else {
-        lines.push(Line::differs("this configuration is not sound: nothing can be compared".to_owned()));
+        lines.push(Line::differs("this configuration has errors, so it cannot be compared".to_owned()));
         return lines;
     };
     match members {
@@ -93,7 +97,8 @@ pub fn judge(
             }
         }
         Ok(None) => lines.push(Line::note(
-            "members were not compared: ZooKeeper 3.4 does not tell them; compare the server lines of all zoo.cfg"
+            "members were not compared: ZooKeeper 3.4 does not report them; compare the server lines in \
+             each member's zoo.cfg by hand"
                 .to_owned(),
         )),
         Err(why) => lines.push(Line::differs(format!("members were not compared: {why}"))),
@@ -103,13 +108,15 @@ pub fn judge(
     lines
 }
 
-/// The member that was asked, if its answer or one of `ensembles` identifies it.
+/// Returns the id of the probed server, from its reply to `conf` or else by looking up its address in
+/// `ensembles`.
 fn member_id(probe: &Probe, ensembles: &[&Ensemble]) -> Option<u64> {
     let address = ConnectString::parse(&probe.server).ok()?.servers.pop()?;
     probe.server_id().or_else(|| ensembles.iter().find_map(|ensemble| identify(ensemble, &address)))
 }
 
-/// There is one leader, and all that were asked serve, except for members that are about to change.
+/// Checks that there is exactly one leader and that every queried server is serving requests. Members that
+/// are part of the planned change may be down.
 fn serving(
     servers: &[Probe],
     members: Option<&Ensemble>,
@@ -126,39 +133,42 @@ fn serving(
     let leaders: Vec<&str> =
         servers.iter().filter(|s| s.mode() == "leader").map(|s| s.server.as_str()).collect();
     match leaders.as_slice() {
-        [leader] => lines.push(Line::agrees(format!("{leader} leads"))),
+        [leader] => lines.push(Line::agrees(format!("{leader} is the leader"))),
         [] if servers.iter().any(|s| s.mode() == "standalone") => {
-            lines.push(Line::note("a standalone server runs there, no ensemble".to_owned()));
+            lines.push(Line::note("the server is running standalone, not as part of an ensemble".to_owned()));
         }
-        [] => lines.push(Line::differs("none of the servers asked leads".to_owned())),
-        several => lines.push(Line::differs(format!("several servers lead: {}", several.join(", ")))),
+        [] => lines.push(Line::differs("none of the queried servers is the leader".to_owned())),
+        several => lines.push(Line::differs(format!("more than one server reports being the leader: {}", several.join(", ")))),
     }
     if let Some(members) = members.filter(|m| m.members.len() > servers.len()) {
         let (asked, all) = (servers.len(), members.members.len());
-        lines.push(Line::note(format!("{asked} of {all} members were asked: name all of them in --against")));
+        lines.push(Line::note(format!("only {asked} of {all} members were queried; list all of them in --against")));
     }
 }
 
-/// All serve the same epoch; how far they are apart.
+/// Checks that all servers are in the same epoch and, if so, reports how far apart their zxids are.
 fn epochs(servers: &[Probe], lines: &mut Vec<Line>) {
     let zxids: Vec<i64> = servers.iter().filter_map(Probe::zxid).map(|zxid| zxid.0).collect();
     let epochs: BTreeSet<i64> = zxids.iter().map(|zxid| zxid >> 32).collect();
     let (Some(low), Some(high)) = (zxids.iter().min(), zxids.iter().max()) else { return };
     if epochs.len() > 1 {
-        // A leader shows its new epoch at once, a server that has seen no write since then the old one.
+        // This is only a note, because it is normal after an election: the leader reports the new epoch
+        // immediately, but the other servers report the old one until they apply the next write.
         lines.push(Line::note(format!(
-            "epochs differ ({low:#x} to {high:#x}): ask again after the next write"
+            "the servers report different epochs (zxids {low:#x} to {high:#x}); check again after the \
+             next write"
         )));
     } else {
-        lines.push(Line::agrees(format!("the servers are within {} transactions", high - low)));
+        lines.push(Line::agrees(format!("the servers are within {} transactions of each other", high - low)));
     }
 }
 
-/// As many learners follow the leader as there are other members.
+/// Checks that all other voters are in sync with the leader. A voter that is about to be removed or replaced
+/// may be down.
 fn synced(servers: &[Probe], members: Option<&Ensemble>, plan: &Plan, lines: &mut Vec<Line>) {
     let Some(leader) = servers.iter().find(|s| s.mode() == "leader") else { return };
     let Some(followers) = leader.metric("synced_followers") else {
-        let why = format!("{} does not tell how many follow it: mntr is not in its whitelist", leader.server);
+        let why = format!("{} does not report how many followers are in sync: mntr is not in its 4lw.commands.whitelist", leader.server);
         return lines.push(Line::note(why));
     };
     let Some(members) = members else { return };
@@ -168,22 +178,27 @@ fn synced(servers: &[Probe], members: Option<&Ensemble>, plan: &Plan, lines: &mu
         servers.iter().any(|probe| probe.trouble.is_none() && member_id(probe, &[members]) == Some(id))
     };
     let excused = members.participants().filter(|id| is_leaving(id) && !is_serving(*id)).count() as u64;
-    let text = format!("{followers} of {others} voting members follow the leader in step");
+    let text = format!("{followers} of {others} voting followers are in sync with the leader");
     lines.push(if followers + excused >= others { Line::agrees(text) } else { Line::differs(text) });
 }
 
-/// The members of this configuration. A promotion exchanges their roles and leaves zoo.cfg as it is.
+/// Returns the members of the local configuration, with the roles that currently apply.
+///
+/// Promoting the second site swaps voters and observers without changing `zoo.cfg`. If the running voters are
+/// exactly the members of the second site, the same swap is applied here so that it is not reported as a
+/// difference.
 fn with_active_site(settings: &Settings, theirs: &Ensemble, lines: &mut Vec<Line>) -> Ensemble {
     let (ours, site) = (&settings.quorum.ensemble, &settings.quorum.second_site);
     let voters = theirs.members.iter().filter(|(_, member)| member.role == MemberKind::Participant);
     if site.is_empty() || !voters.map(|(id, _)| id).eq(site) {
         return ours.clone();
     }
-    lines.push(Line::note("the second site is active: its members vote".to_owned()));
+    lines.push(Line::note("the second site is active: its members are the voters".to_owned()));
     ours.promoted(site)
 }
 
-/// The members have the same addresses and roles, except for the planned changes.
+/// Checks that both sides have the same members, addresses, roles, groups and weights, apart from the planned
+/// changes.
 fn membership(ours: &Ensemble, theirs: &Ensemble, plan: &Plan, lines: &mut Vec<Line>) {
     let mut ids: BTreeSet<u64> = ours.members.keys().chain(theirs.members.keys()).copied().collect();
     ids.extend(plan.changes().map(|(id, _)| id));
@@ -192,14 +207,15 @@ fn membership(ours: &Ensemble, theirs: &Ensemble, plan: &Plan, lines: &mut Vec<L
         lines.extend(member_line(id, ours.members.get(&id), theirs.members.get(&id), plan.change_of(id)));
     }
     if vote_shares(ours, plan) != vote_shares(theirs, plan) {
-        lines.push(Line::differs("groups or weights differ".to_owned()));
+        lines.push(Line::differs("the groups or weights in this configuration differ from those of the running ensemble".to_owned()));
     }
     if lines.len() == before {
-        lines.push(Line::agrees(format!("{} members with the same addresses and roles", ours.members.len())));
+        lines.push(Line::agrees(format!("all {} members have the same addresses and roles as in the running ensemble", ours.members.len())));
     }
 }
 
-/// The finding about one member; `None` if it is the same on both sides, as intended.
+/// Compares one member in the local configuration (`ours`) and in the running ensemble (`theirs`). Returns
+/// `None` if it is the same in both and no change is planned for it.
 fn member_line(
     id: u64,
     ours: Option<&Member>,
@@ -212,60 +228,62 @@ fn member_line(
     Some(match (ours, theirs, change) {
         (Some(a), Some(b), None) if same(a, b) => return None,
         (Some(a), Some(b), Some(Change::Add)) if same(a, b) => {
-            Line::agrees(format!("server.{id} is a member already"))
+            Line::agrees(format!("server.{id} is already a member"))
         }
         (Some(a), Some(b), Some(Change::Replace)) if same(a, b) => {
             Line::agrees(format!("server.{id} keeps its address and role"))
         }
         (Some(a), Some(b), Some(Change::Replace)) => {
-            Line::agrees(format!("server.{id} changes from {b} to {a}, as planned"))
+            Line::agrees(format!("server.{id} will change from {b} to {a}, as planned"))
         }
-        (Some(a), None, Some(Change::Add)) => Line::agrees(format!("server.{id}={a} is added, as planned")),
+        (Some(a), None, Some(Change::Add)) => Line::agrees(format!("server.{id}={a} will be added, as planned")),
         (None, Some(b), Some(Change::Remove)) => {
-            Line::agrees(format!("server.{id}={b} is removed, as planned"))
+            Line::agrees(format!("server.{id}={b} will be removed, as planned"))
         }
-        (None, None, Some(Change::Remove)) => Line::note(format!("server.{id} is not a member any more")),
+        (None, None, Some(Change::Remove)) => Line::note(format!("server.{id} is no longer a member")),
         (Some(_), _, Some(Change::Remove)) => {
-            Line::differs(format!("server.{id} is to be removed, but this configuration lists it"))
+            Line::differs(format!("server.{id} is listed in --removing, but this configuration still lists it"))
         }
         (None, _, Some(_)) => {
-            Line::differs(format!("server.{id} is to be a member, but this configuration does not list it"))
+            Line::differs(format!("server.{id} is listed in --adding or --replacing, but this configuration does not list it"))
         }
-        (Some(a), Some(b), _) => unplanned(format!("server.{id} is {a} here and {b} there"), "replacing"),
-        (Some(a), None, _) => unplanned(format!("server.{id}={a} is not a member there"), "adding"),
-        (None, Some(b), None) => unplanned(format!("server.{id}={b} is missing here"), "removing"),
+        (Some(a), Some(b), _) => unplanned(format!("server.{id} is {a} in this configuration but {b} in the running ensemble"), "replacing"),
+        (Some(a), None, _) => unplanned(format!("server.{id}={a} is not a member of the running ensemble"), "adding"),
+        (None, Some(b), None) => unplanned(format!("server.{id}={b} is missing from this configuration"), "removing"),
         (None, None, None) => return None,
     })
 }
 
-/// The group and the weight of each grouped member that is not about to change.
+/// Returns the group and weight of each member that belongs to a group and is not part of the planned change.
 fn vote_shares(ensemble: &Ensemble, plan: &Plan) -> BTreeMap<u64, (u64, u64)> {
     let grouped = ensemble.groups.iter().flat_map(|(group, ids)| ids.iter().map(move |id| (*id, *group)));
     let unchanged = grouped.filter(|(id, _)| plan.change_of(*id).is_none());
     unchanged.map(|(id, group)| (id, (group, ensemble.weights.get(&id).copied().unwrap_or(1)))).collect()
 }
 
-/// What the way from the members `theirs` to the members `ours` requires.
+/// Reports how to change safely from the running members (`theirs`) to the configured members (`ours`).
 fn transition(ours: &Ensemble, theirs: &Ensemble, reconfig_enabled: bool, lines: &mut Vec<Line>) {
-    lines.push(Line::note(format!("the ensemble goes from {} to {} voters", theirs.voters(), ours.voters())));
+    lines.push(Line::note(format!("the ensemble will go from {} to {} voters", theirs.voters(), ours.voters())));
     if reconfig_enabled {
         return lines
             .push(Line::note("reconfig is enabled: make the change with the reconfig command".to_owned()));
     }
     if !ours.participants().any(|id| theirs.participants().any(|old| old == id)) {
         lines.push(Line::differs(
-            "no voter remains, so the data would be lost: change fewer members".to_owned(),
+            "none of the current voters would remain, so the data would be lost; change fewer members \
+             at a time".to_owned(),
         ));
     } else if !quorums_overlap(theirs, ours) {
         lines.push(Line::note(
-            "the old and the new voters can form separate quorums: stop all members before any starts with these \
-             server lines, or change one voter at a time"
+            "the old and the new voters can form separate quorums; stop all members before starting any \
+             of them with these server lines, or change one voter at a time"
                 .to_owned(),
         ));
     }
 }
 
-/// Addresses and roles; the client's part of a line need not stand in zoo.cfg.
+/// Returns whether two members have the same role and the same quorum and election addresses. The client
+/// address is ignored, because it is optional in a server line of `zoo.cfg`.
 fn same(a: &Member, b: &Member) -> bool {
     let addresses = |m: &Member| {
         let mut list: Vec<_> =
@@ -276,10 +294,11 @@ fn same(a: &Member, b: &Member) -> bool {
     a.role == b.role && addresses(a) == addresses(b)
 }
 
-/// This server is one of the members.
+/// Checks that this server's `myid` belongs to a member of the running ensemble, or to a member that is about
+/// to be added.
 fn identity(settings: &Settings, members: Option<&Ensemble>, plan: &Plan, lines: &mut Vec<Line>) {
     let Some(id) = settings.quorum.my_id else {
-        let text = "there is no myid in the data directory yet: write it before the start";
+        let text = "the data directory has no myid file yet; create it before starting the server";
         return lines.push(Line::note(text.to_owned()));
     };
     let member = members.map(|m| m.members.get(&id));
@@ -289,14 +308,14 @@ fn identity(settings: &Settings, members: Option<&Ensemble>, plan: &Plan, lines:
             lines.push(Line::agrees(format!("this is server {id}, {role}")));
         }
         Some(None) if plan.change_of(id) == Some(Change::Add) => {
-            lines.push(Line::agrees(format!("this is server {id}, which joins")));
+            lines.push(Line::agrees(format!("this is server {id}, which will join the ensemble")));
         }
-        Some(None) => lines.push(Line::differs(format!("myid is {id}, which is no member there"))),
+        Some(None) => lines.push(Line::differs(format!("myid is {id}, but the running ensemble has no member with that id"))),
         None => lines.push(Line::note(format!("this is server {id}"))),
     }
 }
 
-/// Times that every member has to agree on.
+/// Checks the tick time and the timeouts, which should be the same on every member.
 fn limits(settings: &Settings, servers: &[Probe], lines: &mut Vec<Line>) {
     let ours = BTreeMap::from([
         ("tickTime", i64::from(settings.session.tick_time)),
@@ -312,15 +331,16 @@ fn limits(settings: &Settings, servers: &[Probe], lines: &mut Vec<Line>) {
             let Some(there) = seen.conf.get(*key).and_then(|v| v.parse::<i64>().ok()) else { continue };
             if there != *here {
                 differ = true;
-                lines.push(Line::differs(format!("{key} is {here} here and {there} at {}", seen.server)));
+                lines.push(Line::differs(format!("{key} is {here} in this configuration but {there} on {}", seen.server)));
             }
         }
     }
     match (compared, differ) {
         (0, _) => {
-            lines.push(Line::note("times were not compared: conf is in no server's whitelist".to_owned()))
+            lines.push(Line::note("tickTime and the timeouts were not compared: no server has conf in its \
+                 4lw.commands.whitelist".to_owned()))
         }
-        (n, false) => lines.push(Line::agrees(format!("ticks and time-outs are those of {n} server(s)"))),
+        (n, false) => lines.push(Line::agrees(format!("tickTime and the timeouts match those of {n} server(s)"))),
         _ => {}
     }
 }

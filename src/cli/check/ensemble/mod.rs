@@ -1,13 +1,14 @@
-//! `oxkeeper check zoo.cfg --against host:port,...`: does this configuration fit the ensemble that runs?
+//! `oxkeeper check zoo.cfg --against host:port,...`, which compares a configuration with a running ensemble.
 //!
-//! Asks each server `srvr`, `conf` and `mntr`, and one of them for the configuration node, and compares. It is the check
-//! between the steps of a replacement server by server: `docs/migration.md`.
+//! The command sends `srvr`, `conf` and `mntr` to each server and reads the znode `/zookeeper/config` from
+//! one of them. Operators run it between the steps of a rolling replacement, as described in
+//! `docs/migration.md`.
 //!
 //! # Invariants
 //!
-//! * Nothing is changed, neither here nor there: four-letter words and one read.
-//! * What could not be asked is said and never counts as agreement.
-//! * Texts of servers are printed escaped and cut.
+//! * The check is read-only, both locally and on the ensemble.
+//! * If information cannot be obtained, the report says so. Missing information is never reported as a match.
+//! * Text received from a server is escaped and truncated before it is printed.
 
 mod judge;
 mod plan;
@@ -26,13 +27,13 @@ use plan::Plan;
 
 pub use judge::{Line, Weight};
 
-/// How long a server may take to be connected, and to answer a word.
+/// How long a server may take to accept a connection and answer one four-letter word.
 const WORD: Duration = Duration::from_secs(5);
 
-/// The ensemble to compare with.
+/// Options that select the ensemble to compare with.
 #[derive(Debug, Clone, Default, Args)]
 pub struct AgainstArgs {
-    /// Compare with the running ensemble at these addresses [default: those of --server, or all members]
+    /// Compare with the running ensemble at these addresses [default: --server, or all configured members]
     #[arg(long, value_name = "SERVERS", num_args = 0..=1, default_missing_value = "", help_heading = plan::HEADING)]
     pub against: Option<String>,
     #[command(flatten)]
@@ -42,8 +43,11 @@ pub struct AgainstArgs {
 }
 
 impl AgainstArgs {
-    /// The connection to the ensemble. `properties` are those of the server that is checked. Of these, only the
-    /// request for TLS is meant for a client; the others reach the connection through `settings`.
+    /// Returns the configuration for connecting to the ensemble.
+    ///
+    /// `properties` are the `-D` properties of the server being checked. Only the property that enables TLS
+    /// for a client is passed on directly. The others are server settings, and affect the connection through
+    /// `settings`.
     pub fn connection(&self, settings: Option<Settings>, properties: &[String]) -> Connection {
         let mut args = self.connection.clone();
         args.server = self.against.clone().filter(|servers| !servers.is_empty()).or(args.server);
@@ -52,24 +56,24 @@ impl AgainstArgs {
     }
 }
 
-/// What the ensemble said and what it means.
+/// The replies of the ensemble, and the result of comparing them with the configuration.
 #[derive(Debug, Clone, Serialize)]
 pub struct Against {
-    /// One entry a server asked.
+    /// One entry for each server that was queried.
     pub servers: Vec<Probe>,
-    /// The findings.
+    /// The findings, in the order in which they are printed.
     pub lines: Vec<Line>,
 }
 
 impl Against {
-    /// Whether everything that was compared agrees and everything needed could be asked.
+    /// Returns whether all required information was obtained and no unplanned difference was found.
     pub fn agrees(&self) -> bool {
         self.lines.iter().all(|line| line.weight != Weight::Differs)
     }
 
-    /// Prints a server a line, then the findings.
+    /// Prints one line per server, then the findings, then the overall verdict.
     pub fn print(&self, out: &mut dyn Write) -> io::Result<()> {
-        writeln!(out, "the ensemble that runs:")?;
+        writeln!(out, "running ensemble:")?;
         for seen in &self.servers {
             let of = |key: &str| seen.srvr.get(key).map_or("-", String::as_str);
             match &seen.trouble {
@@ -89,11 +93,12 @@ impl Against {
         }
         let verdict =
             if self.agrees() { "this configuration fits" } else { "this configuration does NOT fit" };
-        writeln!(out, "{verdict} the ensemble that runs")
+        writeln!(out, "{verdict} the running ensemble")
     }
 }
 
-/// Asks the servers and compares. `None` without `--against` and `--server`.
+/// Queries the servers and compares them with `settings`. Returns `None` if neither `--against` nor
+/// `--server` was given.
 pub fn run(args: &AgainstArgs, connection: &Connection, settings: Option<&Settings>) -> Option<Against> {
     args.against.as_ref().or(args.connection.server.as_ref())?;
     let failed =
@@ -108,7 +113,7 @@ fn compare(
 ) -> Result<Against, ClientError> {
     if connection.settings().is_none() && connection.named_servers()?.is_empty() {
         return Err(ClientError::Config(
-            "this configuration has errors, so its members are not known".to_owned(),
+            "this configuration has errors, so the addresses of its members are unknown".to_owned(),
         ));
     }
     let addresses = ConnectString::parse(&connection.connect_string())?.servers;
@@ -121,10 +126,12 @@ fn compare(
         .map(|(address, _)| address)
         .collect();
     let members = if serving.is_empty() {
-        Err("no server is serving".to_owned())
+        Err("no server is serving requests".to_owned())
     } else {
         read_members(connection, &join(&serving))
     };
+    // Reading the znode needs a session, which may be refused. In that case, fall back to the member list in
+    // a reply to `conf`.
     let members = members.or_else(|why| servers.iter().find_map(Probe::membership).map(Some).ok_or(why));
     let lines = judge::judge(settings, &servers, &members, plan);
     Ok(Against { servers, lines })

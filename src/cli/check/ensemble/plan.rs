@@ -1,4 +1,5 @@
-//! A planned change of members: the differences between `zoo.cfg` and the running ensemble that are intended.
+//! A planned membership change, which tells `oxkeeper check` which differences between `zoo.cfg` and the
+//! running ensemble are intended.
 
 use std::collections::BTreeSet;
 
@@ -8,12 +9,13 @@ use crate::config::quorum::Ensemble;
 use crate::zab::Quorum;
 use crate::zab::quorum::server_id;
 
+/// The heading of these options in `--help`.
 pub const HEADING: &str = "Ensemble options";
 
-/// Most voters for which all subsets are tried.
+/// Maximum number of voters for which `quorums_overlap` enumerates all subsets.
 const MAX_ENUMERATED_VOTERS: usize = 16;
 
-/// What is to happen to a member.
+/// The change that is planned for one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
     Add,
@@ -21,36 +23,38 @@ pub enum Change {
     Replace,
 }
 
-/// The members that are meant to change.
+/// Options that list the members which are about to change.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Plan {
-    /// These members are about to be added
+    /// Ids of members that are about to be added
     #[arg(long, value_name = "ID", value_delimiter = ',', requires = "against", help_heading = HEADING)]
     pub adding: Vec<u64>,
-    /// These members are about to be removed, and may be down
+    /// Ids of members that are about to be removed; they may be down
     #[arg(long, value_name = "ID", value_delimiter = ',', requires = "against", help_heading = HEADING)]
     pub removing: Vec<u64>,
-    /// These members are about to get another host, port or role, and may be down
+    /// Ids of members whose host, port or role is about to change; they may be down
     #[arg(long, value_name = "ID", value_delimiter = ',', requires = "against", help_heading = HEADING)]
     pub replacing: Vec<u64>,
 }
 
 impl Plan {
-    /// Each member that is named, with its change.
+    /// Returns the id and the planned change of each listed member.
     pub fn changes(&self) -> impl Iterator<Item = (u64, Change)> + '_ {
         [(&self.adding, Change::Add), (&self.removing, Change::Remove), (&self.replacing, Change::Replace)]
             .into_iter()
             .flat_map(|(ids, change)| ids.iter().map(move |id| (*id, change)))
     }
 
-    /// The change that is planned for a member.
+    /// Returns the change that is planned for member `id`, if any.
     pub fn change_of(&self, id: u64) -> Option<Change> {
         self.changes().find(|(other, _)| *other == id).map(|(_, change)| change)
     }
 }
 
-/// Whether every quorum of `old` shares a voter with every quorum of `new`. If not, members that run with different
-/// server lines can elect two leaders. Ensembles that are too large to enumerate are reported as not overlapping.
+/// Returns whether every quorum of `old` shares a voter with every quorum of `new`.
+///
+/// If not, members that run with different server lines can elect two leaders. Returns `false`, the cautious
+/// answer, if there are too many voters to enumerate.
 pub fn quorums_overlap(old: &Ensemble, new: &Ensemble) -> bool {
     let voters: BTreeSet<u64> = old.participants().chain(new.participants()).collect();
     if voters.len() > MAX_ENUMERATED_VOTERS {
@@ -62,5 +66,7 @@ pub fn quorums_overlap(old: &Ensemble, new: &Ensemble) -> bool {
         let chosen = voters.iter().enumerate().filter(|(bit, _)| mask & (1 << bit) != 0);
         chosen.map(|(_, id)| server_id(*id)).collect::<BTreeSet<_>>()
     };
+    // Two disjoint quorums exist exactly if the voters can be split into two sets, of which one contains an
+    // old quorum and the other a new quorum. Try every split.
     !(0..1u32 << voters.len()).any(|mask| old.holds(&subset(mask)) && new.holds(&subset(!mask)))
 }

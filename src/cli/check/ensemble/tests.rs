@@ -1,4 +1,4 @@
-//! Comparing a configuration with a running ensemble: answers as servers give them.
+//! Tests for comparing a configuration with a running ensemble, using prepared server replies.
 
 use super::judge::{Weight, judge};
 use super::*;
@@ -43,12 +43,14 @@ fn three() -> Vec<Probe> {
     ]
 }
 
+/// Returns the result of reading a `/zookeeper/config` znode that lists `members`.
 fn node(members: &[&str]) -> Result<Option<Ensemble>, String> {
     let lines: Vec<String> =
         (1..).zip(members).map(|(id, m)| format!("server.{id}={m}:participant;0.0.0.0:2181")).collect();
     parse(&(lines.join("\n") + "\nversion=100000000")).map(Some)
 }
 
+/// Returns whether the check passes, and the report that it prints.
 fn said(
     settings: &Settings,
     servers: &[Probe],
@@ -192,7 +194,7 @@ fn servers_of_3_4_tell_no_members_and_fit() {
     let good = settings(Some(3), &MEMBERS);
     let (fits, text) = said(&good, &three(), &Ok(None));
     assert!(fits && text.contains("note    members were not compared: ZooKeeper 3.4"), "{text}");
-    // How many have to follow is told by the own configuration.
+    // The expected number of followers comes from the local configuration.
     assert!(text.contains("ok      2 of 2 voting members follow"), "{text}");
     let mut lagging = three();
     lagging[1].mntr.insert("zk_synced_followers".to_owned(), "1".to_owned());
