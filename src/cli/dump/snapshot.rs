@@ -1,10 +1,10 @@
-//! Znodes and sessions of a snapshot as text and as JSON.
+//! Prints the znodes and sessions of a snapshot as text or JSON, for `oxkeeper dump`.
 //!
-//! # Invariants
+//! The text format matches that of ZooKeeper's `SnapshotFormatter`, with times in UTC. The only difference is
+//! the order of children: they are sorted here, whereas ZooKeeper prints them in hash table order.
 //!
-//! * The text equals SnapshotFormatter's, in UTC, but for the order of children, which is
-//!   sorted here and that of a hash table there.
-//! * Nothing is printed of a snapshot whose checksum does not hold.
+//! The snapshot is loaded completely before any output is written, so nothing is printed if its checksum is
+//! wrong.
 
 use super::log::{acl_json, hex};
 use super::{Stop, snapshot_file};
@@ -21,6 +21,7 @@ use serde_json::json;
 use std::io::Write;
 use std::path::Path;
 
+/// Collects the tree and the sessions while a snapshot is read.
 struct Load {
     tree: TreeBuilder,
     sessions: Vec<(i64, i32)>,
@@ -40,10 +41,10 @@ impl SnapshotVisitor for Load {
     }
 }
 
-/// Sessions: ids and time-outs, ms.
+/// The ID and the timeout in milliseconds of each session.
 type Sessions = Vec<(i64, i32)>;
 
-/// The tree and the sessions of a snapshot, and the zxid that it stands for.
+/// Reads a snapshot and returns its tree, its sessions and its zxid.
 fn load(path: &Path) -> Result<(Tree, Sessions, Zxid), Stop> {
     let config = TreeConfig { extended_types: true, ..TreeConfig::default() };
     let mut load = Load { tree: TreeBuilder::new(config), sessions: Vec::new() };
@@ -53,9 +54,11 @@ fn load(path: &Path) -> Result<(Tree, Sessions, Zxid), Stop> {
     Ok((tree, load.sessions, info.zxid))
 }
 
-/// Prints names and sizes as ncdu reads them (`SnapshotFormatter.printSnapshotJson`).
+/// Prints the name and data size of every znode in the JSON format that `ncdu` imports, like
+/// `SnapshotFormatter.printSnapshotJson`.
 pub(super) fn ncdu(path: &Path, now_ms: i64, out: &mut dyn Write) -> Result<(), Stop> {
-    /// What is printed next.
+    /// An entry on the stack of the depth-first traversal: a znode to print, or the closing bracket of a
+    /// parent.
     enum Step {
         Node(String),
         Close,
@@ -75,6 +78,8 @@ pub(super) fn ncdu(path: &Path, now_ms: i64, out: &mut dyn Write) -> Result<(), 
         let name = path.rsplit_once('/').map(|(_, name)| name).filter(|name| !name.is_empty());
         let name = json!(name.unwrap_or("/"));
         let mut children: Vec<&str> = node.children().collect();
+        // In ncdu's format a directory is an array that holds its own entry followed by those of its
+        // children.
         let open = if children.is_empty() { "" } else { "[" };
         let len = node.data_len();
         write!(out, ",{open}{{\"name\":{name},\"asize\":{len},\"dsize\":{len},\"dev\":0,\"ino\":{inode}}}")?;
@@ -82,6 +87,7 @@ pub(super) fn ncdu(path: &Path, now_ms: i64, out: &mut dyn Write) -> Result<(), 
             continue;
         }
         todo.push(Step::Close);
+        // Push the children in reverse order so that they are popped in ascending order.
         children.sort_unstable_by(|a, b| b.cmp(a));
         let parent = if path == "/" { "" } else { path.as_str() };
         todo.extend(children.iter().map(|c| Step::Node(format!("{parent}/{c}"))));
@@ -89,7 +95,8 @@ pub(super) fn ncdu(path: &Path, now_ms: i64, out: &mut dyn Write) -> Result<(), 
     Ok(write!(out, "]")?)
 }
 
-/// Prints a whole snapshot.
+/// Prints all znodes and sessions of a snapshot. In the text format, `data` selects the Base64-encoded data
+/// of each znode instead of its length. The JSON format always includes the data.
 pub(super) fn dump(path: &Path, data: bool, as_json: bool, out: &mut dyn Write) -> Result<(), Stop> {
     let (tree, mut sessions, at) = load(path)?;
     sessions.sort_unstable();
@@ -100,6 +107,8 @@ pub(super) fn dump(path: &Path, data: bool, as_json: bool, out: &mut dyn Write) 
         return each(&tree, &mut |path, node| Ok(writeln!(out, "{}", object(path, node))?));
     }
     writeln!(out, "ZNode Details (count={}):", tree.node_count())?;
+    // A snapshot is written while transactions are applied, so its znodes can carry zxids that are higher
+    // than the zxid of the snapshot itself.
     let mut last = at;
     each(&tree, &mut |path, node| {
         let stat = node.persisted();
@@ -114,6 +123,7 @@ pub(super) fn dump(path: &Path, data: bool, as_json: bool, out: &mut dyn Write) 
     Ok(())
 }
 
+/// Prints one znode in the text format of `SnapshotFormatter`.
 fn text(
     path: &str,
     node: &NodeView<'_>,

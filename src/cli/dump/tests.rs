@@ -1,9 +1,10 @@
-//! Our listings of Java's files beside Java's own.
+//! Compares the output of `oxkeeper dump` with that of ZooKeeper's own tools, on files written by ZooKeeper.
 
 use super::*;
 use std::fs;
 
-/// Listings of the reference are kept with everything but printable ASCII as a question mark.
+/// Replaces everything except printable ASCII with question marks, as was done for the stored ZooKeeper
+/// listings. As in Java's UTF-16 strings, a character above U+FFFF counts as two.
 fn clean(text: &str) -> String {
     let lines = text.split([
         '\n', '\r', '\u{b}', '\u{c}', '\u{1c}', '\u{1d}', '\u{1e}', '\u{85}', '\u{2028}', '\u{2029}',
@@ -17,6 +18,7 @@ fn clean(text: &str) -> String {
     lines.join("\n")
 }
 
+/// Returns each test file whose name starts with `prefix`, together with ZooKeeper's listing of it.
 fn listings(prefix: &str) -> Vec<(PathBuf, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/disk");
     let mut found = Vec::new();
@@ -38,7 +40,8 @@ fn listings(prefix: &str) -> Vec<(PathBuf, String)> {
 #[test]
 fn logs_are_listed_as_txn_log_toolkit_lists_them() {
     for (file, expected) in listings("log.") {
-        // 3.4 has another tool, and 3.8 another spelling.
+        // ZooKeeper 3.4 has a different tool, so its listings are skipped. Version 3.8 spells `createTTL`
+        // differently, which is normalized below.
         if file.to_string_lossy().contains("3.4") {
             continue;
         }
@@ -52,7 +55,7 @@ fn logs_are_listed_as_txn_log_toolkit_lists_them() {
     }
 }
 
-/// Shows only what differs first.
+/// Asserts that the listings are equal, and reports only the first difference.
 fn same(file: &Path, ours: &[String], expected: &[String]) {
     for (a, b) in ours.iter().zip(expected) {
         assert_eq!(a, b, "{}", file.display());
@@ -67,6 +70,7 @@ fn snapshots_are_listed_as_snapshot_formatter_lists_them() {
         let mut out = Vec::new();
         snapshot::dump(&file, data, false, &mut out).unwrap_or_else(|e| panic!("{}: {e:?}", file.display()));
         let ours = clean(&String::from_utf8(out).unwrap());
+        // ZooKeeper prints children in hash table order, so the blocks are sorted before they are compared.
         let blocks = |t: &str| {
             let mut b: Vec<String> = t.split("----\n").map(|b| b.trim().to_owned()).collect();
             b.sort();
@@ -74,10 +78,10 @@ fn snapshots_are_listed_as_snapshot_formatter_lists_them() {
         };
         let mut ours = blocks(&ours);
         if !data {
-            // 3.4's tool knows no last line.
+            // The tool of ZooKeeper 3.4 does not print the "Last zxid" line.
             ours.retain(|b| !b.starts_with("Last zxid"));
         }
-        // 3.4 has a word for null data.
+        // ZooKeeper 3.4 prints "no data" for null data.
         same(&file, &ours, &blocks(&expected.replace("  no data", "  dataLength = 0")));
     }
 }
@@ -125,7 +129,8 @@ fn a_snapshot_is_listed_for_ncdu_with_every_node_once() {
     let list: serde_json::Value = serde_json::from_slice(&out).unwrap();
     assert_eq!(list[2]["timestamp"], 7);
     assert_eq!(list[3][0]["name"], "/");
-    // The count in the text's first line is one more, as Java's: the root has two names there.
+    // Count the entries instead of using the count in the first line of the text. As in ZooKeeper, that count
+    // is one too high because the root is counted under two names.
     let shown = String::from_utf8_lossy(&text).matches("  cZxid = ").count();
     let listed = String::from_utf8_lossy(&out).matches("\"ino\":").count();
     assert_eq!(listed, shown);

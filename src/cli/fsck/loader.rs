@@ -1,9 +1,8 @@
-//! Builds the database while files are verified: a snapshot whose nodes make no tree is damaged,
-//! whatever its checksum says, and digests tell whether the log made the same tree then.
+//! Rebuilds the database in memory while `oxkeeper fsck` verifies the files.
 //!
-//! # Invariants
-//!
-//! * The same rebuilding as a server's start.
+//! Checksums alone are not enough: a snapshot whose znodes do not form a tree is damaged even if its checksum
+//! is correct. Rebuilding also allows the digests recorded in the log to be compared with those of the
+//! resulting tree. The work is done by `Rebuild`, the same code that a server runs at startup.
 
 use crate::cli::progress::Progress;
 use crate::replica::{DigestDifference, Rebuild};
@@ -12,24 +11,25 @@ use crate::tree::TreeConfig;
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 
-/// A database under construction, and who wants to know how far it is.
+/// A database that is being rebuilt, with an optional progress display.
 pub(super) struct Load<'a> {
     rebuild: Rebuild,
-    /// Sessions of the snapshot.
+    /// Number of sessions in the snapshot.
     pub(super) sessions: usize,
     progress: Option<&'a mut Progress>,
+    /// Approximate number of snapshot bytes read so far, for the progress display.
     bytes: u64,
     nodes: u64,
 }
 
 impl<'a> Load<'a> {
-    /// For a whole database.
+    /// Creates a loader for a complete recovery: a snapshot and the transactions after it.
     pub(super) fn new() -> Load<'a> {
         let config = TreeConfig { digest: true, extended_types: true, ..TreeConfig::default() };
         Load { rebuild: Rebuild::new(config), sessions: 0, progress: None, bytes: 0, nodes: 0 }
     }
 
-    /// For one snapshot.
+    /// Creates a loader that verifies a single snapshot and reports its progress.
     pub(super) fn watched(progress: &'a mut Progress) -> Load<'a> {
         let mut load = Load::new();
         load.rebuild.begin_snapshot();
@@ -37,10 +37,10 @@ impl<'a> Load<'a> {
         load
     }
 
-    /// Where recorded digests differ from the rebuilt tree's.
+    /// Returns a message for each recorded digest that differs from the digest of the rebuilt tree.
     pub(super) fn differences(&self) -> Vec<String> {
         let text = |d: &DigestDifference| {
-            format!("the digest after {} is {:#x}, recorded is {:#x}", d.zxid, d.computed, d.recorded)
+            format!("the digest after transaction {} is {:#x}, but the recorded digest is {:#x}", d.zxid, d.computed, d.recorded)
         };
         self.rebuild.differences().iter().map(text).collect()
     }
@@ -54,6 +54,7 @@ impl SnapshotVisitor for Load<'_> {
     }
 
     fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
+        // The fixed part of a serialized znode is 76 bytes: two length prefixes, the ACL ID and the stat.
         self.bytes += (node.path.len() + node.data.map_or(0, <[u8]>::len) + 76) as u64;
         self.nodes += 1;
         if self.nodes.is_multiple_of(4096)

@@ -1,11 +1,14 @@
-//! `oxkeeper fsck <dataDir>`: reads every log and snapshot of a data directory, ours or Java's,
-//! and says what is wrong where, and what a start would make of it.
+//! `oxkeeper fsck <dataDir>`: verifies every log and snapshot in a data directory written by Oxkeeper or
+//! ZooKeeper.
+//!
+//! The command reports the location of any damage, and whether a server would start from the directory. It
+//! exits with status 0 if nothing is damaged and a server would start, and with status 1 otherwise. A storage
+//! error that aborts the check has its own exit code.
 //!
 //! # Invariants
 //!
-//! * Without `--repair` nothing is changed. With it, everything that is removed or cut was copied
-//!   before, and the copy is durable.
-//! * Ends with 0 if nothing is damaged and a server would start, with 1 otherwise.
+//! * Nothing is changed without `--repair`.
+//! * With `--repair`, a file is removed or truncated only after a durable copy of it has been made.
 
 mod loader;
 mod repair;
@@ -36,16 +39,16 @@ pub struct FsckArgs {
     /// The server's dataLogDir, if it is a separate directory
     #[arg(long, value_name = "DIR")]
     pub data_log_dir: Option<PathBuf>,
-    /// Cut the history at the first damage and remove damaged snapshots, so that a server starts.
-    /// Later transactions are lost; in an ensemble, let the member synchronize from the leader instead
+    /// Truncate the log at the first damage and remove damaged snapshots so that the server can start. All
+    /// later transactions are lost. In an ensemble, let the member synchronize from the leader instead
     #[arg(long, requires = "backup")]
     pub repair: bool,
-    /// Copy all files into this new directory before the repair
+    /// Copy all files to this directory before repairing; the directory must not exist yet
     #[arg(long, value_name = "DIR")]
     pub backup: Option<PathBuf>,
 }
 
-/// Runs `oxkeeper fsck`; returns the exit code.
+/// Runs `oxkeeper fsck` and returns the exit code.
 pub fn run(args: &FsckArgs) -> i32 {
     let log = args.data_log_dir.as_ref().unwrap_or(&args.data_dir);
     let dirs = Dirs::new(&args.data_dir, log);
@@ -60,13 +63,13 @@ pub fn run(args: &FsckArgs) -> i32 {
         }
         Err(Trouble::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => 1,
         Err(Trouble::Output(e)) => {
-            eprintln!("cannot print: {e}");
+            eprintln!("cannot write the output: {e}");
             1
         }
     }
 }
 
-/// Why a check ended early.
+/// An error that aborts the check. Damage in a file is reported in the output instead.
 #[derive(Debug)]
 enum Trouble {
     Storage(StorageError),
@@ -85,7 +88,9 @@ impl From<io::Error> for Trouble {
     }
 }
 
-/// Checks, and repairs if there is a place for the backup. True if all is well (afterwards).
+/// Checks the data directory and, if `backup` is given, repairs it.
+///
+/// Returns `true` if the directory is intact, or if a server would start from it after the repair.
 fn check<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -94,14 +99,16 @@ fn check<D: Disk>(
     progress: &mut Progress,
 ) -> std::result::Result<bool, Trouble> {
     for dir in [dirs.snap(), dirs.log()] {
-        if !disk.exists(&dir).map_err(|e| StorageError::io("cannot look for", &dir, &e))? {
+        if !disk.exists(&dir).map_err(|e| StorageError::io("cannot access", &dir, &e))? {
             let what = format!("{} does not exist", dir.display());
-            return Err(StorageError::directory(what, "name the dataDir of the configuration").into());
+            return Err(StorageError::directory(what, "pass the dataDir that is set in the server's configuration").into());
         }
     }
+    // Only a repair takes the lock, because it must not change the files of a running server.
     if backup.is_some() {
         lock_dirs(disk, dirs)?;
     }
+    // The snapshots are checked first, because a gap in a log is not damage if an intact snapshot covers it.
     let (mut whole, bases) = snapshots(disk, dirs, out, progress)?;
     whole &= logs(disk, dirs, &bases, out, progress)?;
     whole &= verdict(disk, dirs, out)?;
@@ -119,7 +126,8 @@ fn name(path: &Path) -> String {
     path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default()
 }
 
-/// Are all of them whole? And the zxids of those that are.
+/// Verifies every snapshot and prints a line for each. Returns whether none is damaged, and the zxids of the
+/// intact ones.
 fn snapshots<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -136,9 +144,9 @@ fn snapshots<D: Disk>(
             (Some(i), _) => {
                 bases.push(snapshot.zxid);
                 let sessions = load.sessions;
-                writeln!(out, "{label}: whole, {} znodes, {sessions} sessions, {} bytes", i.nodes, i.bytes)?;
+                writeln!(out, "{label}: intact, {} znodes, {sessions} sessions, {} bytes", i.nodes, i.bytes)?;
             }
-            (None, Finding::Interrupted(what)) => writeln!(out, "{label}: {what}; a start passes over it")?,
+            (None, Finding::Interrupted(what)) => writeln!(out, "{label}: {what}; the server skips this file at startup")?,
             (None, Finding::Damaged(e)) => {
                 writeln!(out, "{label}: DAMAGED: {e}")?;
                 whole = false;
@@ -149,6 +157,8 @@ fn snapshots<D: Disk>(
     Ok((whole, bases))
 }
 
+/// Verifies every log and prints a line for each. Returns whether none is damaged. `bases` holds the zxids of
+/// the intact snapshots.
 fn logs<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -163,10 +173,10 @@ fn logs<D: Disk>(
         let label = name(&log.path);
         let content = content(&report);
         match &report.finding {
-            Finding::Whole => writeln!(out, "{label}: whole, {content}")?,
+            Finding::Whole => writeln!(out, "{label}: intact, {content}")?,
             Finding::Interrupted(what) => writeln!(out, "{label}: {content}; {what}")?,
             Finding::Damaged(e) => {
-                writeln!(out, "{label}: DAMAGED: {e}. Before it: {content}")?;
+                writeln!(out, "{label}: DAMAGED: {e}. Intact before the damage: {content}")?;
                 whole = false;
             }
         }
@@ -174,18 +184,20 @@ fn logs<D: Disk>(
     Ok(whole)
 }
 
+/// Describes the valid part of a log: its transactions and the bytes that they occupy.
 fn content(r: &LogReport) -> String {
     let range = match (r.first, r.last) {
-        (Some(a), Some(b)) => format!(" {a} to {b}"),
+        (Some(a), Some(b)) => format!(" from {a} to {b}"),
         _ => String::new(),
     };
     let bridged = r.bridged.map_or(String::new(), |(last, next)| {
-        format!(" (those between {last} and {next} are in a snapshot)")
+        format!(" (a snapshot covers the gap between {last} and {next})")
     });
-    format!("{} transactions{range}{bridged}, {} of {} bytes", r.transactions, r.used, r.len)
+    format!("{} transactions{range}{bridged}, {} of {} bytes used", r.transactions, r.used, r.len)
 }
 
-/// What a start would make of it all.
+/// Runs the server's recovery without changing any file, and prints the outcome. Returns whether a server
+/// would start.
 fn verdict<D: Disk>(disk: &D, dirs: &Dirs, out: &mut dyn Write) -> std::result::Result<bool, Trouble> {
     let mut load = Load::new();
     match examine(disk, dirs, &Rules::default(), &mut load) {
@@ -199,13 +211,13 @@ fn verdict<D: Disk>(disk: &D, dirs: &Dirs, out: &mut dyn Write) -> std::result::
             let from = x.snapshot.map_or("an empty database".into(), |s| format!("snapshot {}", s.zxid));
             writeln!(
                 out,
-                "A server starts from {from} and {} transactions: last zxid {}.",
+                "A server would start from {from} and replay {} transactions: last zxid {}.",
                 x.replayed, x.last
             )?;
             Ok(true)
         }
         Err(e) => {
-            writeln!(out, "A server refuses to start: {e}")?;
+            writeln!(out, "A server would refuse to start: {e}")?;
             Ok(false)
         }
     }

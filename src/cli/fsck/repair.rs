@@ -1,9 +1,11 @@
-//! Makes a damaged directory startable by giving up what lies behind the damage.
+//! `oxkeeper fsck --repair`: discards everything after the damage so that a server can start from the
+//! directory.
 //!
 //! # Invariants
 //!
-//! * Nothing is changed before a durable copy of all of it exists.
-//! * Every change is said before it is made. The loop ends: each turn shortens or removes a file.
+//! * Nothing is changed until a durable copy of all files exists.
+//! * Every change is printed before it is made.
+//! * The repair terminates, because each iteration truncates or removes a file.
 
 use super::loader::Load;
 use super::{Trouble, name};
@@ -18,10 +20,11 @@ use std::path::Path;
 
 type Done<T> = std::result::Result<T, Trouble>;
 
-/// Bytes of one step of a copy.
+/// Size in bytes of the buffer used to copy a file.
 const COPY_STEP: usize = 1 << 20;
 
-/// Copies, then cuts until a server would start. False if it cannot be brought to that.
+/// Backs up all files, then discards damaged data until a server would start. Returns `false` if that cannot
+/// be achieved.
 pub(super) fn repair<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) -> Done<bool> {
     copy_all(disk, dirs, backup, out)?;
     let most = names::logs(disk, &dirs.log())?.len() + names::snapshots(disk, &dirs.snap())?.len() + 2;
@@ -31,8 +34,10 @@ pub(super) fn repair<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dy
             Ok(_) => return Ok(true),
             Err(e) => e,
         };
+        // Stop if the error does not point to a file, or if it points to the same location as last time,
+        // which means that the previous step did not help.
         let Some(place) = e.place.clone().filter(|p| Some(p) != last_place.as_ref()) else {
-            writeln!(out, "This cannot be repaired here: {e}")?;
+            writeln!(out, "fsck cannot repair this problem: {e}")?;
             return Ok(false);
         };
         writeln!(out, "repairing: {e}")?;
@@ -42,11 +47,13 @@ pub(super) fn repair<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dy
     Ok(false)
 }
 
-/// Removes what stands in the way of a start.
+/// Discards the damage at `place`. A damaged snapshot is removed. A damaged log is truncated at the damage,
+/// and all later logs are removed.
 fn give_up<D: Disk>(disk: &D, dirs: &Dirs, place: &Place, out: &mut dyn Write) -> Done<()> {
-    // What the marks promise is no longer there.
+    // The marks record how far the logs were synced. Recovery would report the discarded transactions as lost
+    // if the marks were kept.
     for mark in ["mark.0", "mark.1"].map(|m| dirs.own().join(m)) {
-        if disk.exists(&mark).map_err(|e| StorageError::io("cannot look for", &mark, &e))? {
+        if disk.exists(&mark).map_err(|e| StorageError::io("cannot access", &mark, &e))? {
             remove(disk, &mark, out)?;
         }
     }
@@ -57,6 +64,7 @@ fn give_up<D: Disk>(disk: &D, dirs: &Dirs, place: &Place, out: &mut dyn Write) -
         for later in names::logs(disk, &dirs.log())?.iter().rev().filter(|l| l.first > first) {
             remove(disk, &later.path, out)?;
         }
+        // A log that is damaged in its header or its first record has nothing worth keeping.
         if place.offset <= HEADER as u64 {
             remove(disk, &place.file, out)?;
         } else {
@@ -76,20 +84,21 @@ fn remove<D: Disk>(disk: &D, path: &Path, out: &mut dyn Write) -> Done<()> {
 }
 
 fn cut<D: Disk>(disk: &D, path: &Path, at: u64, out: &mut dyn Write) -> Done<()> {
-    writeln!(out, "cutting {} at offset {at}", path.display())?;
-    let io = |e: std::io::Error| StorageError::io("cannot cut", path, &e);
+    writeln!(out, "truncating {} at offset {at}", path.display())?;
+    let io = |e: std::io::Error| StorageError::io("cannot truncate", path, &e);
     let mut file = disk.open_write(path).map_err(io)?;
     file.set_len(at).map_err(io)?;
     let _durable = file.sync().map_err(io)?;
     Ok(())
 }
 
-/// Copies both `version-2` folders and our own one.
+/// Copies the `version-2` directories and the `oxkeeper` directory into the new directory `backup`, and syncs
+/// the copies.
 fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) -> Done<()> {
-    if disk.exists(backup).map_err(|e| StorageError::io("cannot look for", backup, &e))? {
-        let what = format!("{} exists already", backup.display());
+    if disk.exists(backup).map_err(|e| StorageError::io("cannot access", backup, &e))? {
+        let what = format!("{} already exists", backup.display());
         return Err(
-            StorageError::directory(what, "name a new folder for the backup; nothing was changed").into()
+            StorageError::directory(what, "pass a directory that does not exist yet to --backup; nothing was changed").into()
         );
     }
     let mut pairs = vec![(dirs.snap(), backup.join("version-2")), (dirs.own(), backup.join("oxkeeper"))];
@@ -97,21 +106,23 @@ fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) 
         pairs.push((dirs.log(), backup.join("log").join("version-2")));
     }
     for (from, to) in pairs {
-        if disk.exists(&from).map_err(|e| StorageError::io("cannot look for", &from, &e))? {
+        if disk.exists(&from).map_err(|e| StorageError::io("cannot access", &from, &e))? {
             copy_folder(disk, &from, &to)?;
         }
     }
     for dir in [backup.parent().unwrap_or(Path::new(".")), backup] {
+        // The parent of a relative path with a single component is the empty path.
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
         let _names = disk.sync_dir(dir).map_err(|e| StorageError::io("cannot sync", dir, &e))?;
     }
-    writeln!(out, "copied everything to {}", backup.display())?;
+    writeln!(out, "copied all files to {}", backup.display())?;
     Ok(())
 }
 
 fn copy_folder<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<()> {
-    disk.create_dir_all(to).map_err(|e| StorageError::io("cannot make", to, &e))?;
+    disk.create_dir_all(to).map_err(|e| StorageError::io("cannot create", to, &e))?;
     for file in names::names(disk, from)? {
+        // The lock file and the file that reserves disk space hold no data.
         if file != "lock" && file != "reserve" {
             copy(disk, &from.join(&file), &to.join(&file))?;
         }

@@ -1,4 +1,4 @@
-//! Checks and repairs on a disk in memory, and of Java's own directories.
+//! Tests of checking and repairing on an in-memory disk, including directories written by ZooKeeper.
 
 use super::*;
 use crate::disk::DiskFile;
@@ -24,7 +24,7 @@ fn create(zxid: i64) -> (Zxid, Vec<u8>) {
     (Zxid(zxid), record.to_bytes())
 }
 
-/// Two segments of three transactions.
+/// Creates a data directory with two log segments of three transactions each.
 fn server() -> (MemDisk, Storage<MemDisk>) {
     let disk = MemDisk::new();
     let mut rules = Rules::default();
@@ -38,6 +38,7 @@ fn server() -> (MemDisk, Storage<MemDisk>) {
     (disk, storage)
 }
 
+/// Runs the check, with a repair if `backup` is given. Returns its result and its output.
 fn look(disk: &MemDisk, backup: Option<&str>) -> (bool, String) {
     let mut out = Vec::new();
     let backup = backup.map(Path::new);
@@ -54,7 +55,7 @@ fn a_whole_directory_is_called_whole() {
     assert!(text.contains("log.1: whole, 3 transactions 0x1 to 0x3"), "{text}");
     assert!(text.contains("snapshot.0: whole, 4 znodes"), "{text}");
     assert!(text.contains("last zxid 0x6"), "{text}");
-    assert_eq!(disk.ops(), before, "looking changes nothing");
+    assert_eq!(disk.ops(), before, "a check without --repair must not change anything");
 }
 
 #[test]

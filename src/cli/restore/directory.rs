@@ -1,4 +1,5 @@
-//! The steps that every restore of a data directory needs: a new epoch, no records of the old history, the right owner.
+//! Steps shared by both ways of restoring a data directory (from an archive, and `--accept-older`): choosing
+//! and writing a new epoch, moving the records of the old history aside, and setting the owner of the files.
 
 use crate::cli::fault::Fault;
 use crate::disk::Disk as _;
@@ -9,10 +10,12 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
-/// In the order in which they are written: the current epoch must never exceed the accepted one.
+/// The epoch files, in the order in which they are written. The current epoch must never exceed the accepted
+/// epoch, even if the command is interrupted between the two writes.
 const EPOCH_FILES: [&str; 2] = ["acceptedEpoch", "currentEpoch"];
 
-/// The epoch above those in `known` and in the directory's epoch files. A standalone server has none.
+/// Returns an epoch that is one higher than the highest in `known` and in the directory's epoch files, or
+/// `None` if there is no epoch at all, as on a standalone server.
 pub fn next_epoch(dirs: &Dirs, known: impl IntoIterator<Item = Option<u32>>) -> Result<Option<u32>, Fault> {
     let stored = EPOCH_FILES.map(|name| {
         let text = fs::read_to_string(dirs.snap().join(name)).ok()?;
@@ -21,7 +24,7 @@ pub fn next_epoch(dirs: &Dirs, known: impl IntoIterator<Item = Option<u32>>) -> 
     let Some(highest) = known.into_iter().chain(stored).flatten().max() else { return Ok(None) };
     match highest.checked_add(1) {
         Some(next) => Ok(Some(next)),
-        None => Err(Fault::Refused(format!("there is no epoch above {highest}"))),
+        None => Err(Fault::Refused(format!("cannot start a new epoch, because {highest} is the highest possible epoch"))),
     }
 }
 
@@ -34,7 +37,8 @@ pub fn write_epochs(disk: &RealDisk, folder: &Path, epoch: u32) -> Result<(), Fa
     Ok(())
 }
 
-/// Renames the files that describe the old history, such as the durable marks, so that a start ignores them.
+/// Renames the files that describe the old history, such as the durable marks, so that the server ignores
+/// them at startup.
 pub fn move_records_aside(dirs: &Dirs, suffix: &str) -> Result<(), Fault> {
     for record in history_records(dirs).into_iter().filter(|record| record.exists()) {
         fs::rename(&record, with_suffix(&record, suffix))
@@ -44,7 +48,7 @@ pub fn move_records_aside(dirs: &Dirs, suffix: &str) -> Result<(), Fault> {
     fs::File::open(&own).and_then(|folder| folder.sync_all()).map_err(|e| Fault::io("cannot sync", &own, &e))
 }
 
-/// A suffix for what is moved aside that no earlier restore has used.
+/// Returns a suffix of the form `before-restore-<n>` that no earlier restore has used.
 pub fn unused_suffix(dirs: &Dirs) -> String {
     let mut paths = history_records(dirs);
     paths.extend([dirs.snap(), dirs.log()]);
@@ -64,7 +68,8 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Gives the files that root wrote to the owner of the data directory.
+/// If the command runs as root, makes the owner of the data directory the owner of the restored files, so
+/// that the server can use them.
 pub fn give_to_owner(dirs: &Dirs) -> Result<(), Fault> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
@@ -72,10 +77,10 @@ pub fn give_to_owner(dirs: &Dirs) -> Result<(), Fault> {
     for (folder, inside) in
         [(dirs.data(), dirs.snap()), (dirs.data_log(), dirs.log()), (dirs.data_log(), dirs.own())]
     {
-        let owner = fs::metadata(folder).map_err(|e| Fault::io("cannot look at", folder, &e))?;
+        let owner = fs::metadata(folder).map_err(|e| Fault::io("cannot determine the owner of", folder, &e))?;
         let give = |path: &Path| {
             chown(path, Some(owner.uid()), Some(owner.gid()))
-                .map_err(|e| Fault::io("cannot give away", path, &e))
+                .map_err(|e| Fault::io("cannot change the owner of", path, &e))
         };
         for entry in fs::read_dir(&inside).map_err(|e| Fault::io("cannot list", &inside, &e))? {
             give(&entry.map_err(|e| Fault::io("cannot list", &inside, &e))?.path())?;

@@ -1,10 +1,12 @@
-//! `oxkeeper restore`: a data directory as it was at a point in time, or a part of the tree into a running ensemble.
+//! `oxkeeper restore`: restores a data directory to a point in time, or a subtree into a running ensemble.
+//!
+//! The command exits with status 0 if everything was restored, with status 2 after a usage error, and with
+//! status 1 otherwise.
 //!
 //! # Invariants
 //!
-//! * The archive is read whole and verified before anything is written.
-//! * Existing data is never overwritten; with `--force` it is moved aside.
-//! * Ends with 0 when everything was restored, with 1 when not, with 2 for a wrong usage.
+//! * The entire archive is read and verified before anything is written.
+//! * An existing data directory is never overwritten. With `--force` its contents are moved aside.
 
 mod directory;
 mod older;
@@ -25,7 +27,7 @@ use clap::Args;
 use point::At;
 use std::path::PathBuf;
 
-/// Exit code of a restore that did not come to its end.
+/// Exit code of a restore that failed or was incomplete.
 const FAILED: i32 = 1;
 
 const EXAMPLES: &str = "\
@@ -36,59 +38,62 @@ Examples:
 
 /// Restore a data directory to a point in time, or a subtree into a running ensemble
 ///
-/// Stop the server first. All members of an ensemble are restored from the same archive to the same point; the page
-/// backup.md has the steps. With --subtree nothing is stopped: znodes are created through a client.
+/// Stop the server before you restore its data directory. Restore every member of an ensemble from the same
+/// archive and to the same point; see backup.md in the manual for the steps. With --subtree the ensemble
+/// keeps running, and the command connects to it as a client to create the znodes.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RestoreArgs {
-    /// The archive: the directory or tar file of oxkeeper backup
+    /// The archive to restore from: a directory or tar file written by oxkeeper backup
     #[arg(long, value_name = "ARCHIVE", required_unless_present = "accept_older")]
     pub from: Option<PathBuf>,
-    /// Accept the older snapshot that another tool has put into version-2; run it on every member
+    /// Accept an older snapshot that another tool has copied into version-2; run this on every member
     #[arg(long, conflicts_with_all = ["from", "at", "before", "subtree", "force", "myid"])]
     accept_older: bool,
-    /// The point: a zxid (0x...), a time (2026-11-20T08:14:32Z), or end
+    /// The point to restore to: a zxid (0x...), a time (2026-11-20T08:14:32Z), or "end" for the newest state
+    /// in the archive
     #[arg(long, value_name = "POINT", default_value = "end")]
     at: At,
-    /// The point just before this transaction, to undo it
+    /// Restore the state just before this transaction, in order to undo it
     #[arg(long, value_name = "ZXID", value_parser = point::before, conflicts_with = "at")]
     before: Option<At>,
-    /// Where to.
+    /// The directories to restore into.
     #[command(flatten)]
     data: DataArgs,
-    /// Move existing data aside instead of refusing
+    /// Move existing data aside instead of refusing to restore
     #[arg(long, conflicts_with = "subtree")]
     force: bool,
-    /// Write myid: the number of this member
+    /// Write this server ID to the myid file
     #[arg(long, value_name = "N", conflicts_with = "subtree")]
     myid: Option<u64>,
-    /// An epoch that the ensemble has seen; the restored one will be above it
+    /// An epoch that the ensemble has already used; the restored server gets a higher one
     #[arg(long, value_name = "N", conflicts_with = "subtree")]
     epoch: Option<u32>,
-    /// Restore this znode and all below it into a running ensemble
+    /// Restore this znode and all its descendants into a running ensemble
     #[arg(long, value_name = "PATH")]
     subtree: Option<String>,
-    /// Under this path instead of its own
+    /// Restore the subtree to this path instead of its original path
     #[arg(long, value_name = "PATH", requires = "subtree")]
     to: Option<String>,
-    /// Set data and ACLs of znodes that exist with others, instead of leaving them as they are
+    /// Overwrite the data and ACL of existing znodes that differ from the backup, instead of leaving them
+    /// unchanged
     #[arg(long, requires = "subtree")]
     overwrite: bool,
     /// Create and delete at most this many znodes to advance the counters of sequential znodes
     #[arg(long, value_name = "N", requires = "subtree", default_value_t = RESTORE_SEQUENCE_STEPS)]
     sequence_steps: u64,
-    /// Only say what would be done
+    /// Print what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Set a property of Java's client
+    /// Set a system property of the ZooKeeper Java client
     #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = super::connection::HEADING)]
     property: Vec<String>,
-    /// The ensemble, and as whom.
+    /// The ensemble to connect to for `--subtree`, and the credentials.
     #[command(flatten)]
     connection: ConnectionArgs,
 }
 
-/// Runs `oxkeeper restore`; returns the exit code.
+/// Runs `oxkeeper restore` and returns the exit code.
 pub fn run(args: &RestoreArgs) -> i32 {
     match restore(args) {
         Ok(true) => 0,
@@ -97,20 +102,23 @@ pub fn run(args: &RestoreArgs) -> i32 {
     }
 }
 
-/// True if everything was restored.
+/// Returns whether everything was restored.
 fn restore(args: &RestoreArgs) -> Result<bool, Fault> {
+    // The argument parser allows `--from` to be absent only with `--accept-older`.
     let Some(from) = &args.from else {
         return older::accept(args).map(|()| true);
     };
     if from.as_os_str() == "-" {
-        let cure = "keep the stream in a file, or unpack it with tar -x into a directory, and name that";
+        let cure = "save the stream to a file, or unpack it into a directory with tar -x, and pass that path \
+             to --from";
         return Err(Fault::Usage(format!(
-            "an archive is verified before anything is written from it: {cure}"
+            "cannot restore from standard input, because the archive must be verified before anything \
+             is written; {cure}"
         )));
     }
     if args.subtree.is_some() && args.data.data_dir.is_some() {
         return Err(Fault::Usage(
-            "--subtree goes into a running ensemble: name --server or --config, no data directory".into(),
+            "--subtree restores into a running ensemble; use --server or --config instead of --data-dir".into(),
         ));
     }
     let disk = RealDisk::new();
@@ -119,7 +127,7 @@ fn restore(args: &RestoreArgs) -> Result<bool, Fault> {
     verify::verify(&archive, &mut Pace::new(None), &mut progress)?;
     let point = point::find(&archive, args.before.unwrap_or(args.at))?;
     let when = point.time.map(|t| format!(", {}", rfc3339(t))).unwrap_or_default();
-    println!("the point is {}{when}", point.zxid);
+    println!("restore point: {}{when}", point.zxid);
     match &args.subtree {
         Some(subtree) => subtree::restore(args, subtree, &archive, &point, &mut progress),
         None => whole::restore(args, &disk, &archive, &point, &mut progress).map(|()| true),

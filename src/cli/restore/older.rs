@@ -1,10 +1,15 @@
-//! `restore --accept-older`: completes a restore that a tool for ZooKeeper began by putting a snapshot into `version-2`.
+//! `restore --accept-older`: completes a restore that a ZooKeeper backup tool started by copying a snapshot
+//! into `version-2`.
+//!
+//! Such tools do not know about Oxkeeper's records of how far the history reached, so the server mistakes the
+//! older snapshot for a loss of data. This command moves those records aside and starts a new epoch.
 //!
 //! # Invariants
 //!
-//! * A directory that a server would start from is left alone. A higher epoch would let it win elections that it has to lose.
-//! * The new epoch is durable before the records of the later history go, because they may be all that is left of the
-//!   old epoch. An interrupted run can therefore be repeated.
+//! * A directory from which a server would start is not changed. A higher epoch would let that server win
+//!   elections that it must lose.
+//! * The new epoch is durable before the records of the newer history are moved aside, because they may be
+//!   the only remaining evidence of the old epoch. An interrupted run can therefore be repeated.
 
 use super::RestoreArgs;
 use super::directory::{give_to_owner, move_records_aside, next_epoch, unused_suffix, write_epochs};
@@ -14,27 +19,31 @@ use crate::storage::log_witness;
 use crate::storage::recover::{OlderState, find_older_state, lock_dirs};
 use std::io::ErrorKind;
 
-/// Makes the older state in the directories of `args` the server's history.
+/// Accepts the older state in the data directories as the server's history, giving up the later transactions.
 pub fn accept(args: &RestoreArgs) -> Result<(), Fault> {
     let dirs = args.data.dirs()?;
     let disk = RealDisk::new();
-    // Without that directory no Oxkeeper has run here, and locking would create it, possibly as root.
+    // If the `oxkeeper` directory is missing, Oxkeeper has never run here. Taking the lock would create the
+    // directory, possibly owned by root.
     if !args.dry_run && dirs.own().exists() {
         lock_dirs(&disk, &dirs)?;
     }
     let Some(OlderState { last, had }) = find_older_state(&disk, &dirs)? else {
         println!(
-            "{} holds no older state than this server has had; nothing was changed",
+            "the data in {} is not older than the last state of this server; nothing was changed",
             dirs.snap().display()
         );
         return Ok(());
     };
+    // The zxids of a standalone server have epoch 0, and such a server needs no epoch files.
     let logged = Some(had.max(last).epoch()).filter(|epoch| *epoch > 0);
     let epoch = next_epoch(&dirs, [logged, args.epoch])?;
     if !args.dry_run {
         if let Some(epoch) = epoch {
             write_epochs(&disk, &dirs.snap(), epoch)?;
         }
+        // The witness file states that `dataLogDir` contains marks. That is no longer true once they are
+        // moved aside, and the server would conclude that it has lost its log directory.
         let witness = log_witness::path(&dirs);
         match std::fs::remove_file(&witness) {
             Err(e) if e.kind() != ErrorKind::NotFound => {
@@ -46,10 +55,12 @@ pub fn accept(args: &RestoreArgs) -> Result<(), Fault> {
         move_records_aside(&dirs, &unused_suffix(&dirs))?;
     }
     let done = if args.dry_run { "would accept" } else { "accepted" };
-    println!("{done} the state up to {last}, giving up the later transactions up to at least {had}");
+    println!("{done} the state at {last}, giving up all later transactions (the server had reached at least \
+         {had})");
     if let Some(epoch) = epoch {
         println!(
-            "epoch {epoch}: do the same on every other member, with the same snapshot, before you start any of them"
+            "epoch {epoch}: run this command on every other member, with the same snapshot, before you \
+             start any member"
         );
     }
     Ok(())

@@ -1,11 +1,12 @@
-//! Which point in time is meant, and what of an archive leads to it.
+//! Resolves `--at` and `--before` to a zxid, and selects the snapshot and logs of the archive that lead to
+//! it.
 //!
 //! # Invariants
 //!
-//! * A point is reached exactly or refused: from a snapshot that holds nothing of what came later, by
-//!   transactions without a gap.
-//! * A time is refused if the archive may lack transactions that happened before it: after the last run of the backup,
-//!   and in a gap between two logs.
+//! * A point is either restored exactly or refused. The snapshot must not contain the effects of any later
+//!   transaction, and the transactions from the snapshot to the point must have no gap.
+//! * A time is refused if the archive may be missing transactions from before that time. This is the case for
+//!   a time after the last run of the backup, and for a time in a gap between two logs.
 
 use super::super::archive::Archive;
 use super::super::archive::manifest::{LogMember, Manifest, SnapshotMember, zxid};
@@ -23,18 +24,19 @@ use std::path::Path;
 use std::str::FromStr;
 use tz::UtcDateTime;
 
-const BRING_UP_TO_DATE: &str = "While the server's logs exist, bring the backup up to date with oxkeeper backup --config \
-    ZOO_CFG --to DIR (the directory of this backup, or a new one with --all) and try again. To restore the newest state \
-    that the backup has, give --at end";
+const BRING_UP_TO_DATE: &str = "If the server's logs still exist, update the backup with oxkeeper backup --config ZOO_CFG --to DIR \
+     (the directory of this backup, or a new directory together with --all) and try again. To restore \
+     the newest state in the backup, use --at end";
 
-/// What was asked for.
+/// The restore point as given on the command line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum At {
-    /// The archive's end.
+    /// The newest state in the archive.
     End,
-    /// After this transaction.
+    /// The state after this transaction.
     Zxid(Zxid),
-    /// After the last transaction before any that is later than this, ms since 1970.
+    /// The state just before the first transaction that is later than this time, in milliseconds since the
+    /// Unix epoch.
     Time(i64),
 }
 
@@ -49,8 +51,8 @@ impl FromStr for At {
             return Ok(At::Zxid(zxid));
         }
         time(text).map(At::Time).ok_or_else(|| {
-            "give a zxid (0x100000a1b), a time in UTC (2026-11-20T08:14:32Z, with fractions or an offset such as \
-             +08:00 if need be), or end"
+            "expected a zxid (0x100000a1b), a time in UTC (2026-11-20T08:14:32Z, optionally with \
+             fractional seconds or with an offset such as +08:00), or \"end\""
                 .to_owned()
         })
     }
@@ -59,18 +61,20 @@ impl FromStr for At {
 /// Parses the value of `--before`: the point just before a transaction.
 pub fn before(text: &str) -> Result<At, &'static str> {
     let zxid =
-        zxid(text).filter(|zxid| *zxid > Zxid::ZERO).ok_or("give the zxid of a transaction (0x100000a1b)")?;
-    // Before the first transaction of an epoch this is the epoch's start, which `find` resolves to the previous one's end.
+        zxid(text).filter(|zxid| *zxid > Zxid::ZERO).ok_or("expected the zxid of a transaction, such as 0x100000a1b")?;
+    // For the first transaction of an epoch this yields a zxid with counter 0, which `find` resolves to the
+    // last transaction of the previous epoch.
     Ok(At::Zxid(Zxid(zxid.0 - 1)))
 }
 
-/// `2026-11-20T08:14:32[.123](Z|±hh:mm)`, in ms since 1970.
+/// Parses a time of the form `2026-11-20T08:14:32[.123](Z|±hh:mm)` into milliseconds since the Unix epoch.
 fn time(text: &str) -> Option<i64> {
     let number = |from: usize, to: usize| {
         let digits = text.get(from..to).filter(|d| d.bytes().all(|b| b.is_ascii_digit()))?;
         digits.parse::<u32>().ok()
     };
     let small = |from, to| u8::try_from(number(from, to)?).ok();
+    // Check the separators. A space is accepted in place of the `T`.
     let marks: String = text.chars().take(19).filter(|c| !c.is_ascii_digit()).collect();
     if !["--T::", "-- ::"].contains(&marks.as_str()) {
         return None;
@@ -79,6 +83,7 @@ fn time(text: &str) -> Option<i64> {
     let mut millis = 0;
     if let Some(fraction) = rest.strip_prefix('.') {
         let digits = fraction.bytes().take_while(u8::is_ascii_digit).count();
+        // Pad or truncate the fraction to three digits to get milliseconds.
         let text = format!("{:0<3}", fraction.get(..digits).filter(|d| !d.is_empty())?);
         millis = text.get(..3)?.parse().ok()?;
         rest = fraction.get(digits..)?;
@@ -109,41 +114,44 @@ fn time(text: &str) -> Option<i64> {
     Some((at.ok()?.unix_time() - offset * 60) * 1000 + millis)
 }
 
-/// A point in an archive.
+/// A restore point, together with the archive members that are needed to reach it.
 pub struct Point<'a> {
-    /// Where it starts from.
+    /// The snapshot to start from.
     pub snapshot: &'a SnapshotMember,
-    /// Pieces of the log that lead there, whole but for the last one.
+    /// The logs to replay on top of the snapshot. All but the last are needed in full.
     pub logs: Vec<&'a LogMember>,
-    /// Its last transaction, or the snapshot's zxid.
+    /// The zxid of the last transaction to restore, or that of the snapshot if no transaction follows it.
     pub zxid: Zxid,
-    /// Time of that transaction, ms since 1970; none without one.
+    /// The time of that transaction in milliseconds since the Unix epoch, or `None` if there is no
+    /// transaction.
     pub time: Option<i64>,
-    /// The digest that the log records after it.
+    /// The digest of the tree that the log records for that transaction.
     pub digest: Option<TxnDigest>,
-    /// Bytes of the last piece up to there.
+    /// Number of bytes of the last log to restore, up to the end of that transaction.
     pub cut: u64,
 }
 
-/// Finds the point.
+/// Resolves `at` to a restore point, or refuses it if the archive cannot reproduce that state exactly.
 pub fn find<D: Disk>(archive: &Archive<D>, at: At) -> Result<Point<'_>, Fault> {
     let m = &archive.manifest;
     let target = match at {
         At::End => m.last(),
         At::Zxid(zxid) if zxid > m.last() => {
             return Err(Fault::Refused(format!(
-                "{zxid} is not in the archive, which ends with {}. {BRING_UP_TO_DATE}",
+                "{zxid} is not in the archive, whose last zxid is {}. {BRING_UP_TO_DATE}",
                 m.last()
             )));
         }
         At::Zxid(zxid) => zxid,
         At::Time(time) => last_before(archive, time)?,
     };
+    // Use the newest suitable snapshot, which leaves the fewest transactions to replay.
     let Some(snapshot) = m.snapshots.iter().rev().find(|s| starts(s, target, m.last())) else {
         return Err(no_snapshot(&m.snapshots, target));
     };
     let behind = m.logs.iter().filter(|l| l.last > snapshot.zxid);
     let logs: Vec<&LogMember> = behind.take_while(|l| l.first.0 <= target).collect();
+    // Check that each log continues where the snapshot or the previous log ended.
     let mut last = snapshot.zxid.0;
     for l in &logs {
         if l.first.0 > last && !l.continues(last) {
@@ -151,11 +159,14 @@ pub fn find<D: Disk>(archive: &Archive<D>, at: At) -> Result<Point<'_>, Fault> {
         }
         last = l.last.0;
     }
+    // The target may lie after the end of the selected logs, for example at the start of a new epoch. That is
+    // acceptable only if the next log proves that no transaction is missing in between.
     let next = m.logs.iter().find(|l| l.first.0 > target);
     if last < target && !next.is_some_and(|next| next.continues(last)) {
         return Err(gap(last, next.map_or(m.last(), |next| next.first.0), target));
     }
     let mut point = Point { snapshot, logs, zxid: snapshot.zxid.0, time: None, digest: None, cut: 0 };
+    // Scan the last log to find the transaction at the target and the offset at which to truncate the log.
     if let Some(newest) = point.logs.last() {
         let name = newest.file.name.clone();
         let files = [log_file(newest)];
@@ -177,76 +188,87 @@ pub fn find<D: Disk>(archive: &Archive<D>, at: At) -> Result<Point<'_>, Fault> {
 
 fn gap(from: Zxid, to: Zxid, target: Zxid) -> Fault {
     Fault::Refused(format!(
-        "the archive lacks the transactions between {from} and {to}: {target} cannot be reached; choose a point at or \
-         before {from}, or from the next snapshot on"
+        "cannot restore to {target}: the archive is missing the transactions between {from} and {to}; \
+         choose a point at or before {from}, or at or after the next snapshot"
     ))
 }
 
-/// May a state of `target` start from the snapshot?
+/// Returns whether the state at `target` can be rebuilt from this snapshot. `last` is the archive's last
+/// zxid.
+///
+/// Snapshots are fuzzy: they can contain the effects of transactions that were applied while they were being
+/// written. Such a snapshot cannot yield a state from before the last of those transactions.
 fn starts(s: &SnapshotMember, target: Zxid, last: Zxid) -> bool {
     match s.reach {
         Some(reach) => s.zxid.0 <= target && reach.0 <= target,
-        // How far it reaches is not known: all of the log completes it.
+        // The snapshot does not record the last transaction that it may contain, so it is only known to be
+        // consistent after the entire log has been replayed.
         None => s.zxid.0 <= target && target == last,
     }
 }
 
+/// Builds the error that explains why no snapshot is suitable for `target`.
 fn no_snapshot(snapshots: &[SnapshotMember], target: Zxid) -> Fault {
     let fuzzy = snapshots.iter().rev().find(|s| s.zxid.0 <= target);
     let why = match fuzzy {
         Some(s) => match s.reach {
             Some(reach) => format!(
-                "its snapshot {} was written until {}: the first point is {}",
+                "snapshot {} may contain changes up to {}, so the earliest point that can be restored \
+                 from it is {}",
                 s.zxid.0, reach.0, reach.0
             ),
             None => format!(
-                "its snapshot {} does not say until when it was written: only the end is a sure point",
+                "snapshot {} does not record which later changes it contains, so only the end of the \
+                 archive can be restored from it",
                 s.zxid.0
             ),
         },
         None => {
             let first = snapshots.first().map(|s| s.zxid.0).unwrap_or_default();
-            format!("the archive begins with {first}")
+            format!("the archive starts at {first}")
         }
     };
-    Fault::Refused(format!("{target} cannot be reached: {why}; choose a later point, or an older archive"))
+    Fault::Refused(format!("cannot restore to {target}: {why}; choose a later point or an older archive"))
 }
 
-/// The last transaction before the first that is later than `time`.
+/// Returns the zxid of the transaction that precedes the first one later than `time`. Fails if the archive
+/// may be missing transactions from before `time`.
 fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Fault> {
     let manifest = &archive.manifest;
     check_covered(manifest, time)?;
     let (last, next) = neighbours(archive, time)?;
     let Some(last) = last else {
         let first = manifest.logs.first().map(|l| rfc3339(l.first_time));
-        let first = first.map_or("it has no transactions".to_owned(), |t| format!("its first one is of {t}"));
+        let first = first.map_or("it contains no transactions".to_owned(), |t| format!("its first transaction is from {t}"));
         return Err(Fault::Refused(format!(
-            "no transaction of the archive is so old: {first}; choose a later time, or give --at end"
+            "the archive does not reach back to that time: {first}; choose a later time, or use --at end"
         )));
     };
     let is_after_gap = |next| manifest.logs.iter().any(|l| l.first.0 == next && !l.continues(last));
     let resumes_at = match next {
         Some(next) if follows(last, next) && !is_after_gap(next) => return Ok(last),
         Some(next) => next,
-        // The archive ends with a snapshot, which does not say when its transactions happened.
+        // A snapshot follows the archive's last log, and a snapshot does not record when its transactions
+        // happened.
         None if manifest.last() > last => manifest.last(),
         None => {
             println!(
-                "note: the backup was updated at {} and has no transaction after this point. If its member was stopped \
-                 or cut off then, later writes are missing",
+                "note: the backup was last updated at {} and has no transaction after the requested \
+                 time. If the member that was backed up was stopped or disconnected at that time, later \
+                 writes are missing",
                 plain(&manifest.made)
             );
             return Ok(last);
         }
     };
     Err(Fault::Refused(format!(
-        "the state at {} is not known: the archive lacks the transactions between {last} and {resumes_at}. Give --at \
-         {last} for the last state before that gap, or choose a later point",
+        "the state at {} is unknown, because the archive is missing the transactions between {last} and \
+         {resumes_at}. Use --at {last} for the last state before that gap, or choose a later point",
         rfc3339(time)
     )))
 }
 
-/// Refuses a time after both the last run of the backup and its last transaction.
+/// Refuses a time that is later than both the last run of the backup and the backup's last transaction.
 fn check_covered(manifest: &Manifest, wanted: i64) -> Result<(), Fault> {
     let logged = manifest.logs.iter().map(|l| l.latest_time).max();
     let end = time(&manifest.made).max(logged);
@@ -254,18 +276,21 @@ fn check_covered(manifest: &Manifest, wanted: i64) -> Result<(), Fault> {
         return Ok(());
     }
     Err(Fault::Refused(format!(
-        "{} is after the end of the backup, which ends at {} with {}; nothing was changed. {BRING_UP_TO_DATE}",
+        "{} is after the end of the backup, which ends at {} with zxid {}; nothing was changed. \
+         {BRING_UP_TO_DATE}",
         rfc3339(wanted),
         end.map_or_else(|| plain(&manifest.made), rfc3339),
         manifest.last()
     )))
 }
 
-/// The first transaction that is later than `time`, preceded by the one before it in the archive.
+/// Returns the zxids on either side of `time`. The second is that of the first transaction later than `time`,
+/// and the first is that of its predecessor in the archive.
 fn neighbours<D: Disk>(archive: &Archive<D>, time: i64) -> Result<(Option<Zxid>, Option<Zxid>), Fault> {
     let mut last = None;
     let mut next = None;
     for l in &archive.manifest.logs {
+        // The manifest shows that this log has no later transaction, so it does not have to be read.
         if l.latest_time <= time {
             last = Some(l.last.0);
             continue;

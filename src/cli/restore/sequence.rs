@@ -1,9 +1,13 @@
 //! Restores the counters from which sequential znodes get their numbers.
 //!
-//! A znode's counter is the number of children that were ever created below it, and no request sets it. After a subtree
-//! was created again, a queue that had lost its first items would hand out numbers below the remaining ones, and then
-//! fail with NodeExists for good. So the counter is advanced by multis that create and delete one child many times. Each
-//! multi is atomic: no client can read that child, and an interrupted run leaves none behind.
+//! A znode's counter is the number of children that have ever been created under it, and no request can set
+//! it. Recreating a subtree counts only the children that still exist. A queue whose first items had been
+//! deleted would then assign numbers below those of the remaining items, and would eventually fail
+//! permanently with `NodeExists`.
+//!
+//! The counter is therefore advanced with multis that create and delete the same child many times. One create
+//! and one delete make a *step*. Because a multi is atomic, no client can read that child, and an interrupted
+//! run does not leave it behind.
 
 use crate::cli::fault::Fault;
 use crate::cli::progress::Progress;
@@ -15,22 +19,26 @@ use crate::types::{CreateMode, Owner, Stat};
 /// The name of the child that is created and deleted.
 const FILLER: &str = "oxkeeper-restore-sequence";
 
-/// A znode whose counter is higher than restoring its children makes it.
+/// The sequence counter of a znode whose value in the backup is higher than the number of children that are
+/// restored.
 pub struct Counter<'t> {
-    /// Its path in the ensemble.
+    /// The path of the znode in the ensemble.
     path: String,
     node: NodeView<'t>,
-    /// The counter in the backup.
+    /// The value of the counter in the backup.
     wanted: u64,
-    /// The number of its children that are restored.
+    /// The number of the znode's children that are restored.
     restored: u64,
-    /// Whether it has sequential children, so that a lower counter is known to do harm.
+    /// Whether the znode has sequential children, in which case a counter that is too low is known to cause
+    /// harm.
     is_in_use: bool,
 }
 
 impl<'t> Counter<'t> {
-    /// The counter of `node`, which is restored as `path`, if it may have to be advanced.
+    /// Returns the counter of `node`, which is restored to `path`, or `None` if recreating its children is
+    /// enough to restore the counter.
     pub fn of(path: &str, node: NodeView<'t>) -> Option<Counter<'t>> {
+        // The persisted `cversion` counts only creates, unlike the one that clients see.
         let wanted = u64::try_from(node.persisted().cversion).ok()?;
         let is_left_out = |child: &NodeView<'_>| {
             matches!(child.owner(), Owner::Session(_)) || (child.name() == "zookeeper" && node.path() == "/")
@@ -43,18 +51,19 @@ impl<'t> Counter<'t> {
     }
 }
 
-/// Why a counter stays lower than in the backup.
+/// The reason why a counter could not be advanced to its value in the backup.
 #[derive(Debug, thiserror::Error)]
 enum Obstacle {
     #[error(
-        "that takes {0} steps, more than --sequence-steps leaves; run the command again with a higher limit"
+        "this needs {0} steps, more than remain of the --sequence-steps limit; run the command again \
+         with a higher limit"
     )]
     TooFar(u64),
-    #[error("a child cannot be created and deleted there: {0}")]
+    #[error("cannot create and delete a temporary child of that znode: {0}")]
     Refused(ClientError),
 }
 
-/// Advances counters within a total number of steps.
+/// Advances sequence counters, using at most `steps_left` steps for all of them together.
 pub struct Advance<'a> {
     pub session: &'a Blocking,
     pub steps_left: u64,
@@ -62,10 +71,11 @@ pub struct Advance<'a> {
 }
 
 impl Advance<'_> {
-    /// Advances each counter that is lower than in the backup. Returns false if a znode with sequential children is left
-    /// with a lower one.
+    /// Advances each counter that is lower than in the backup. Returns `false` if the counter of a znode with
+    /// sequential children remains too low.
     pub fn all(mut self, mut counters: Vec<Counter<'_>>, progress: &mut Progress) -> Result<bool, Fault> {
-        // The steps go to the counters that matter most, and to as many of them as possible.
+        // The number of steps is limited, so start with the counters that are in use. Among those, take the
+        // ones that need the fewest steps first, so that as many as possible are restored.
         counters.sort_by_key(|counter| (!counter.is_in_use, counter.wanted - counter.restored));
         let mut advanced = 0u64;
         let mut is_complete = true;
@@ -85,7 +95,7 @@ impl Advance<'_> {
                 Err(obstacle) => {
                     let level = if counter.is_in_use { "error" } else { "note" };
                     println!(
-                        "{level}: the sequence counter of {path} stays below {}: {obstacle}",
+                        "{level}: cannot advance the sequence counter of {path} to {}: {obstacle}",
                         counter.wanted
                     );
                     is_complete &= !counter.is_in_use;
@@ -94,26 +104,28 @@ impl Advance<'_> {
         }
         if advanced > 0 {
             println!(
-                "sequence counters {}advanced {advanced}",
+                "sequence counters {}advanced: {advanced}",
                 if self.dry_run { "that would be " } else { "" }
             );
         }
         Ok(is_complete)
     }
 
-    /// The counter in the ensemble, once the children are restored.
+    /// Returns the value that the counter has in the ensemble after the children have been restored.
     fn current(&self, counter: &Counter<'_>) -> Result<u64, Fault> {
         let stat = self.session.wait(self.session.client().exists(&counter.path, false))?;
         Ok(match stat {
-            // A dry run has created nothing, but every restored child will count.
+            // A dry run has not created the children, but a real run would have counted each of them.
             _ if self.dry_run => stat.map_or(0, |stat| counter_of(&stat)).max(counter.restored),
             Some(stat) => counter_of(&stat),
-            // It was deleted meanwhile, as an empty container is.
+            // The znode has been deleted in the meantime, as happens to an empty container. There is nothing
+            // to advance.
             None => counter.wanted,
         })
     }
 
-    /// The outer error ends the restore; an [`Obstacle`] concerns only this znode.
+    /// Advances one counter by `steps`. The outer error aborts the restore, whereas the inner error affects
+    /// only this znode.
     fn one(
         &mut self,
         counter: &Counter<'_>,
@@ -141,10 +153,10 @@ impl Advance<'_> {
     }
 }
 
-/// The operations of up to `steps` steps, as many as fit into one multi.
+/// Returns the operations for `steps` steps, or for as many steps as fit into one multi if that is fewer.
 fn batch(counter: &Counter<'_>, steps: u64) -> Vec<Op> {
     let path = format!("{}/{FILLER}", counter.path.trim_end_matches('/'));
-    // The parent's ACL is one that the ensemble is known to accept.
+    // Use the parent's ACL, because the ensemble is known to accept it.
     let acl = counter.node.acl().to_vec();
     let acl_bytes: usize = acl.iter().map(|entry| entry.id.scheme.len() + entry.id.id.len() + 12).sum();
     let fitting = (RESTORE_BATCH_BYTES / (2 * path.len() + acl_bytes + 100)).clamp(1, RESTORE_SEQUENCE_BATCH);
@@ -153,12 +165,15 @@ fn batch(counter: &Counter<'_>, steps: u64) -> Vec<Op> {
     (0..steps.min(fitting as u64)).flat_map(|_| step.clone()).collect()
 }
 
-/// Clients see a `cversion` that counts creates and deletes, modulo 2^32. The creates exceed the deletes by the number
-/// of children.
+/// Derives the sequence counter, which is the number of creates, from the stat that a client sees.
+///
+/// The `cversion` in that stat is creates plus deletes, modulo 2^32, and the number of children is creates
+/// minus deletes. Their sum is therefore twice the number of creates.
 fn counter_of(stat: &Stat) -> u64 {
     u64::from(stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2)
 }
 
+/// Returns whether `name` ends in at least ten digits, like the name of a sequential znode.
 fn has_sequence_number(name: &str) -> bool {
     name.bytes().rev().take_while(u8::is_ascii_digit).count() >= 10
 }

@@ -1,11 +1,14 @@
-//! A subtree of an archive into a running ensemble, as a client.
+//! `restore --subtree`: copies a subtree from an archive into a running ensemble through a client session.
+//!
+//! The subtree is rebuilt in memory, compared with the ensemble in chunks, and written with multis. Ephemeral
+//! znodes are skipped. So is `/zookeeper`, unless the requested path is in that subtree.
 //!
 //! # Invariants
 //!
-//! * No existing znode is deleted; a znode that exists with other contents is changed only with `--overwrite`, and
-//!   only at the version that was compared.
-//! * Parents come before children; a multi that fails did nothing. A second run goes on where the first ended.
-//! * Ephemeral znodes are left out, and so is `/zookeeper` unless a path in it is asked for.
+//! * No existing znode is deleted. A znode whose data or ACL differs from the backup is changed only with
+//!   `--overwrite`, and only if it still has the version that was compared.
+//! * Parents are created before their children, and a multi that fails has no effect. A second run therefore
+//!   continues where an interrupted one stopped.
 
 use super::RestoreArgs;
 use super::point::Point;
@@ -25,7 +28,8 @@ use crate::types::{Acl, CreateMode, Owner, path};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Restores; true if nothing was left as it is.
+/// Restores `subtree` as it was at `point`. Returns `false` if a znode that differs from the backup was left
+/// unchanged, or if a sequence counter that is in use could not be advanced.
 pub fn restore<D: Disk>(
     args: &RestoreArgs,
     subtree: &str,
@@ -36,7 +40,7 @@ pub fn restore<D: Disk>(
     let target = args.to.as_deref().unwrap_or(subtree);
     for path in [subtree, target] {
         path::validate(path)
-            .map_err(|e| Fault::Usage(format!("{}: no path of a znode: {e:?}", plain(path))))?;
+            .map_err(|e| Fault::Usage(format!("{} is not a valid znode path: {e:?}", plain(path))))?;
     }
     let base = Base {
         snapshot: snapshot_file(point.snapshot),
@@ -47,7 +51,7 @@ pub fn restore<D: Disk>(
     let (tree, _) = rebuild(&archive.disk, &base, &mut below, progress)?;
     if tree.get(subtree).is_none() {
         return Err(Fault::Refused(format!(
-            "{} did not exist at {}; choose another point",
+            "{} did not exist at zxid {}; choose a different restore point",
             plain(subtree),
             point.zxid
         )));
@@ -67,7 +71,7 @@ pub fn restore<D: Disk>(
     Ok(result? && conflicts == 0)
 }
 
-/// A subtree and its ancestors.
+/// Selects a subtree and its ancestors, so that only that part of the archived tree is rebuilt in memory.
 struct Below {
     top: String,
 }
@@ -86,47 +90,55 @@ impl Wanted for Below {
     }
 }
 
-/// What was done, or would be.
+/// Counts what the restore did, or what it would do in a dry run.
 #[derive(Default)]
 struct Done {
     created: u64,
     set: u64,
     acls: u64,
     same: u64,
+    /// Ephemeral znodes, which are skipped.
     ephemerals: u64,
+    /// Znodes that differ from the backup and were left unchanged because `--overwrite` was not given.
     conflicts: u64,
 }
 
 impl Done {
     fn print(&self, dry_run: bool) {
         let Done { created, set, acls, same, ephemerals, conflicts } = self;
-        let would = if dry_run { "would be " } else { "" };
+        let would = if dry_run { "dry run: " } else { "" };
         println!(
-            "{would}created {created}, set {set}, ACLs set {acls}, already the same {same}, ephemeral and left out {ephemerals}"
+            "{would}znodes created: {created}, data updated: {set}, ACLs updated: {acls}, already \
+             identical: {same}, ephemeral znodes skipped: {ephemerals}"
         );
         if *conflicts > 0 {
             println!(
-                "{conflicts} exist with other data or ACL and were left as they are; --overwrite sets them"
+                "{conflicts} znodes exist with different data or a different ACL and were left \
+                 unchanged; use --overwrite to replace their data and ACLs"
             );
         }
     }
 }
 
-/// A znode to restore: its new path and what it was.
+/// A znode from the backup, and the path to restore it to.
 struct Item<'t> {
     path: String,
     node: NodeView<'t>,
 }
 
-/// What the ensemble has at a path.
+/// The data, data version, ACL and ACL version of a znode in the ensemble, or `None` if it does not exist.
 type There = Option<(Option<Bytes>, i32, Vec<Acl>, i32)>;
 
+/// The state of a subtree restore in progress.
 struct Run<'a> {
     session: &'a Blocking,
     args: &'a RestoreArgs,
+    /// Operations for the next multi.
     batch: Vec<Op>,
+    /// Estimated size of `batch` in bytes.
     bytes: usize,
-    /// ACLs to set behind the batch: a multi cannot.
+    /// ACL changes (path, ACL, expected ACL version) to send after the batch, because a multi cannot contain
+    /// `setACL`.
     acls: Vec<(String, Vec<Acl>, i32)>,
     done: Done,
 }
@@ -145,10 +157,13 @@ impl Run<'_> {
         let (mut todo, mut items, mut seen) = (vec![from.to_owned()], Vec::new(), 0);
         while let Some(path) = todo.pop() {
             let Some(node) = tree.get(&path) else { continue };
+            // `/zookeeper` holds the ensemble's own configuration and quotas, so it is not restored as part
+            // of the whole tree.
             if path == "/zookeeper" && from == "/" {
                 continue;
             }
             let mut children: Vec<&str> = node.children().collect();
+            // Push the children in reverse order so that they are popped in ascending order.
             children.sort_unstable_by(|a, b| b.cmp(a));
             let above = if path == "/" { "" } else { path.as_str() };
             todo.extend(children.iter().map(|c| format!("{above}/{c}")));
@@ -171,18 +186,18 @@ impl Run<'_> {
         Ok(counters)
     }
 
-    /// The target's parent must be there.
+    /// Fails unless the parent of the target path exists in the ensemble.
     fn parent(&self, to: &str) -> Result<(), Fault> {
         let Some((parent, _)) = path::split(to).filter(|(p, _)| !p.is_empty() && *p != "/") else {
             return Ok(());
         };
         match self.session.wait(self.session.client().exists(parent, false))? {
             Some(_) => Ok(()),
-            None => Err(Fault::Refused(format!("{} does not exist; create it first", plain(parent)))),
+            None => Err(Fault::Refused(format!("the parent znode {} does not exist; create it first", plain(parent)))),
         }
     }
 
-    /// Compares a few znodes with what is there and plans what to do.
+    /// Compares a chunk of znodes with the ensemble and queues the necessary changes.
     fn some(&mut self, items: &[Item<'_>]) -> Result<(), Fault> {
         let paths: Vec<String> = items.iter().map(|i| i.path.clone()).collect();
         for (item, there) in items.iter().zip(self.session.wait(look(self.session.client(), paths))) {
@@ -191,6 +206,7 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Queues the operations that make the znode in the ensemble match `item`, and updates the counts.
     fn one(&mut self, item: &Item<'_>, there: There) -> Result<(), Fault> {
         let (data, acl) = (item.node.data().map(Bytes::copy_from_slice), item.node.acl());
         let Some((had, version, had_acl, aversion)) = there else {
@@ -222,12 +238,15 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Prints an action. A dry run prints all of them, whereas a real run prints only the znodes that differ
+    /// and are left unchanged.
     fn say(&self, what: &str, path: &str) {
         if self.args.dry_run || what == "differs" {
             println!("{what} {}", path.escape_debug());
         }
     }
 
+    /// Adds an operation with `data` bytes of data to the batch, sending the batch first if it is full.
     fn push(&mut self, op: Op, data: usize) -> Result<(), Fault> {
         let bytes = op.path().len() + data + 100;
         if self.batch.len() == RESTORE_BATCH_OPS || self.bytes + bytes > RESTORE_BATCH_BYTES {
@@ -238,7 +257,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Does what is planned.
+    /// Sends the queued multi and then the queued ACL changes. A dry run discards them.
     fn flush(&mut self) -> Result<(), Fault> {
         let (batch, acls) = (std::mem::take(&mut self.batch), std::mem::take(&mut self.acls));
         self.bytes = 0;
@@ -256,7 +275,7 @@ impl Run<'_> {
     }
 }
 
-/// The path of a znode below its new top.
+/// Returns `path` with the subtree root `from` replaced by `to`.
 fn moved(path: &str, from: &str, to: &str) -> String {
     let rest = if from == "/" { path } else { path.get(from.len()..).unwrap_or_default() };
     let top = if to == "/" { "" } else { to };
@@ -266,7 +285,7 @@ fn moved(path: &str, from: &str, to: &str) -> String {
     }
 }
 
-/// How to create a znode of the same kind.
+/// Returns the create mode and TTL that produce a znode of the same kind as `node`.
 fn how(node: &NodeView<'_>) -> CreateAs {
     match node.owner() {
         Owner::Container => CreateMode::Container.into(),
@@ -275,7 +294,7 @@ fn how(node: &NodeView<'_>) -> CreateAs {
     }
 }
 
-/// Asks for several znodes at once; answers in their order.
+/// Reads several znodes concurrently, and returns the results in the order of `paths`.
 async fn look(client: &Client, paths: Vec<String>) -> Vec<Result<There, ClientError>> {
     let client = Arc::new(client.clone());
     let asked: Vec<_> = paths
@@ -298,6 +317,7 @@ async fn one(client: &Client, path: &str) -> Result<There, ClientError> {
     match client.get(path, false).await {
         Ok((data, stat)) => match client.get_acl(path).await {
             Ok((acl, _)) => Ok(Some((data, stat.version, acl, stat.aversion))),
+            // The znode was deleted between the two requests.
             Err(e) if no_node(&e) => Ok(None),
             Err(e) => Err(e),
         },

@@ -1,11 +1,14 @@
-//! A whole data directory: written beside, made durable, then exchanged with what was there.
+//! Restores an entire data directory from an archive.
+//!
+//! The files are written to a staging directory next to `version-2` and synced. The two directories are then
+//! exchanged, which is atomic where the file system supports it.
 //!
 //! # Invariants
 //!
-//! * Until the exchange the old data is untouched; the exchange of a folder is one step of the file system.
-//! * The epochs that are written are above every epoch that archive, directory and operator name: a member that
-//!   was left out of a restore can never bring the old history back.
-//! * Durable marks of the old history go aside with it.
+//! * The old data is not touched before the exchange.
+//! * The new epoch is higher than every epoch in the archive, in the old directory and in `--epoch`. A member
+//!   that was left out of the restore therefore cannot bring the old history back.
+//! * The durable marks of the old history are moved aside together with it.
 
 use super::RestoreArgs;
 use super::directory::{give_to_owner, move_records_aside, next_epoch, unused_suffix, write_epochs};
@@ -24,10 +27,10 @@ use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-/// The folder that is written.
+/// Name of the staging directory, which replaces `version-2` when it is complete.
 const STAGING: &str = "version-2.restoring";
 
-/// Restores the point into the directories of `args`.
+/// Restores the state at `point` into the data directories given by `args`.
 pub fn restore(
     args: &RestoreArgs,
     disk: &RealDisk,
@@ -39,7 +42,8 @@ pub fn restore(
     let held = held(&dirs)?;
     if let Some(what) = held.as_ref().filter(|_| !args.force) {
         return Err(Fault::Refused(format!(
-            "{} holds data; restore into an empty directory, or with --force, which moves it aside; nothing was changed",
+            "the data directory already contains {}; restore into an empty directory, or use --force to \
+             move the existing data aside; nothing was changed",
             what.display()
         )));
     }
@@ -48,13 +52,14 @@ pub fn restore(
     if args.dry_run {
         say("would restore", &dirs, point, epochs, args.myid);
         if held.is_some() {
-            println!("what is there would be moved aside");
+            println!("the existing data would be moved aside");
         }
         return Ok(());
     }
     for dir in [dirs.data(), dirs.data_log()] {
         make(dir)?;
     }
+    // Taking the lock fails if an Oxkeeper server is running on these directories.
     lock_dirs(disk, &dirs)?;
     write(disk, archive, point, &dirs, epochs, progress)?;
     if let Some((path, text)) = myid {
@@ -65,20 +70,22 @@ pub fn restore(
     give_to_owner(&dirs)?;
     say("restored", &dirs, point, epochs, args.myid);
     if held.is_some() {
-        println!("what was there is now {}", dirs.data().join(aside).display());
+        println!("the previous data was moved to {}", dirs.data().join(aside).display());
     }
     Ok(())
 }
 
 fn say(done: &str, dirs: &Dirs, point: &Point<'_>, epochs: Option<u32>, myid: Option<u64>) {
     let (folder, snapshot) = (dirs.data().display(), point.snapshot.zxid.0);
-    println!("{done} {folder}: snapshot {snapshot} and the transactions behind it");
+    println!("{done} {folder} from snapshot {snapshot} and the transactions after it");
     if let Some(digest) = point.digest {
-        println!("its digest is 0x{:x}", digest.digest as u64);
+        println!("the digest of the restored tree is 0x{:x}", digest.digest as u64);
     }
     if let Some(epoch) = epochs {
+        // The restored epoch is one above `--epoch`, so passing the previous epoch gives the other members
+        // the same one.
         println!(
-            "epoch {epoch}: give --epoch {} when you restore the other members",
+            "epoch {epoch}: pass --epoch {} when you restore the other members",
             epoch.saturating_sub(1)
         );
     }
@@ -87,7 +94,7 @@ fn say(done: &str, dirs: &Dirs, point: &Point<'_>, epochs: Option<u32>, myid: Op
     }
 }
 
-/// The first thing that is data.
+/// Returns the path of an entry in either `version-2` directory, or `None` if both are empty or missing.
 fn held(dirs: &Dirs) -> Result<Option<PathBuf>, Fault> {
     for dir in [dirs.snap(), dirs.log()] {
         match fs::read_dir(&dir) {
@@ -103,7 +110,8 @@ fn held(dirs: &Dirs) -> Result<Option<PathBuf>, Fault> {
     Ok(None)
 }
 
-/// The file to write, if there is none yet.
+/// Returns the path and contents of the `myid` file to write, if `--myid` was given and the file does not
+/// exist. Fails if the file exists with a different ID.
 fn myid(args: &RestoreArgs, dirs: &Dirs) -> Result<Option<(PathBuf, String)>, Fault> {
     let Some(id) = args.myid else { return Ok(None) };
     let path = dirs.data().join("myid");
@@ -111,14 +119,15 @@ fn myid(args: &RestoreArgs, dirs: &Dirs) -> Result<Option<(PathBuf, String)>, Fa
         Ok(text) if text.trim() == id.to_string() => Ok(None),
         Ok(text) => {
             let has = crate::cli::fault::plain(text.trim());
-            Err(Fault::Refused(format!("{} says {has}, not {id}; nothing was changed", path.display())))
+            Err(Fault::Refused(format!("{} contains the server ID {has}, but --myid is {id}; nothing was changed", path.display())))
         }
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(Some((path, format!("{id}\n")))),
         Err(e) => Err(Fault::io("cannot read", &path, &e)),
     }
 }
 
-/// The epoch for both files; none where nothing ever had one: a standalone server.
+/// Returns the epoch to write to both epoch files, or `None` if there has never been an epoch, as on a
+/// standalone server.
 fn epochs(
     args: &RestoreArgs,
     archive: &Archive<RealDisk>,
@@ -133,10 +142,10 @@ fn epochs(
 
 fn make(dir: &Path) -> Result<(), Fault> {
     let made = fs::DirBuilder::new().recursive(true).mode(0o750).create(dir);
-    made.map_err(|e| Fault::io("cannot make", dir, &e))
+    made.map_err(|e| Fault::io("cannot create", dir, &e))
 }
 
-/// Writes snapshot, logs and epochs into folders beside the real ones; all of it is durable on return.
+/// Writes the snapshot, the logs and the epoch files into the staging directories, and syncs all of them.
 fn write(
     disk: &RealDisk,
     archive: &Archive<RealDisk>,
@@ -146,6 +155,7 @@ fn write(
     progress: &mut Progress,
 ) -> Result<(), Fault> {
     let (snap, log) = (dirs.data().join(STAGING), dirs.data_log().join(STAGING));
+    // Remove anything that an interrupted restore left in the staging directories.
     for dir in [&snap, &log] {
         match fs::remove_dir_all(dir) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
@@ -168,7 +178,8 @@ fn write(
     Ok(())
 }
 
-/// Copies the first `len` bytes of a member; one that is whole is compared with its checksums once more.
+/// Copies the first `len` bytes of an archive member into `folder`. A member that is copied in full is
+/// checked against its checksums again, in case it has changed since the archive was verified.
 fn put(
     disk: &RealDisk,
     archive: &Archive<RealDisk>,
@@ -192,13 +203,16 @@ fn put(
         file.append(bytes)
     })?;
     if len == member.size && sums.finish(member.name.clone()) != *member {
-        return Err(Fault::archive(&member.name, 0, "it changed while it was read"));
+        return Err(Fault::archive(&member.name, 0, "the file changed while it was being read"));
     }
     file.finish()
 }
 
-/// Puts the new folders into the place of the old ones, snapshots first: until the logs follow, the old logs
-/// still lead to the old end. Returns the name that the old folders have now.
+/// Replaces the `version-2` directories with the staging directories, and returns the new name of the old
+/// ones.
+///
+/// The snapshot directory is replaced first. Until the log directory has been replaced too, the old logs
+/// still lead to the end of the old history.
 fn exchange(dirs: &Dirs) -> Result<String, Fault> {
     let aside = unused_suffix(dirs);
     move_records_aside(dirs, &aside)?;
@@ -208,15 +222,16 @@ fn exchange(dirs: &Dirs) -> Result<String, Fault> {
     }
     for folder in folders {
         let (staging, real) = (folder.join(STAGING), folder.join("version-2"));
-        let moved = |e: std::io::Error| Fault::io("cannot put into place", &real, &e);
+        let moved = |e: std::io::Error| Fault::io("cannot move the restored data to", &real, &e);
         if !real.exists() {
             fs::rename(&staging, &real).map_err(moved)?;
         } else {
             swap(&staging, &real).map_err(moved)?;
-            // An empty folder is not worth keeping.
+            // After the swap, `staging` holds the old data. Removing it succeeds only if it is empty, in
+            // which case there is nothing to keep.
             if fs::remove_dir(&staging).is_err() {
                 let to = folder.join(format!("version-2.{aside}"));
-                fs::rename(&staging, &to).map_err(|e| Fault::io("cannot move aside", &to, &e))?;
+                fs::rename(&staging, &to).map_err(|e| Fault::io("cannot move the previous data to", &to, &e))?;
             }
         }
         fs::File::open(folder)
@@ -226,7 +241,7 @@ fn exchange(dirs: &Dirs) -> Result<String, Fault> {
     Ok(format!("version-2.{aside}"))
 }
 
-/// Exchanges two folders in one step; where the file system cannot, in two.
+/// Exchanges two directories atomically, or with three renames if the file system does not support that.
 fn swap(staging: &Path, real: &Path) -> std::io::Result<()> {
     use rustix::io::Errno;
     match renameat_with(CWD, staging, CWD, real, RenameFlags::EXCHANGE) {

@@ -1,7 +1,7 @@
-//! Keys, signing requests and certificates for the members, and the authority that signs them.
+//! Keys, signing requests and certificates for the members, and the certificate authority that signs them.
 //!
-//! All keys are ECDSA keys on P-256, which every TLS client of ZooKeeper supports. A member is a TLS server for clients,
-//! and both server and client for other members, so its certificate allows both uses.
+//! All keys are ECDSA keys on the P-256 curve, which every ZooKeeper TLS client supports. A member is a TLS
+//! server for clients, and both a server and a client for other members, so its certificate allows both uses.
 
 use openssl::asn1::Asn1Time;
 use openssl::bn::{BigNum, MsbOption};
@@ -22,13 +22,15 @@ use crate::os::clock;
 
 const AUTHORITY_DAYS: u16 = 7300;
 const SECONDS_PER_DAY: i64 = 24 * 60 * 60;
-/// Certificates are valid from this many seconds ago, because the hosts' clocks may be behind ours.
+/// Certificates are valid from this many seconds in the past, because the hosts' clocks may lag behind the
+/// local clock.
 const BACKDATING: i64 = 60 * 60;
-/// X.509's bound on a common name.
+/// The maximum length of a common name in X.509.
 const LONGEST_COMMON_NAME: usize = 64;
-/// The X.509 field counts from zero.
+/// The value of the version field for X.509 v3. The field counts from zero.
 const VERSION_3: i32 = 2;
 
+/// A self-signed certificate authority that issues the members' certificates.
 pub struct Authority {
     key: PKey<Private>,
     certificate: X509,
@@ -60,7 +62,7 @@ impl Authority {
         self.certificate.to_pem()
     }
 
-    /// A member's certificate in PEM.
+    /// Issues a certificate for a member and returns it in PEM format.
     pub fn issue(&self, host: &Host, key: &PKey<Private>, days: u16) -> Result<Vec<u8>, ErrorStack> {
         let name = subject(host.as_str())?;
         let mut builder = begin_certificate(&name, self.certificate.subject_name(), key, days)?;
@@ -80,7 +82,7 @@ pub fn generate_key() -> Result<PKey<Private>, ErrorStack> {
     PKey::from_ec_key(EcKey::generate(&curve)?)
 }
 
-/// A member's signing request in PEM.
+/// Returns a certificate signing request for a member, in PEM format.
 pub fn signing_request(host: &Host, key: &PKey<Private>) -> Result<Vec<u8>, ErrorStack> {
     let mut builder = X509Req::builder()?;
     let name = subject(host.as_str())?;
@@ -110,7 +112,8 @@ fn member_extensions(host: &Host, context: &X509v3Context<'_>) -> Result<Vec<X50
     ])
 }
 
-/// A long name is cut short, which is harmless because peers check the alternative name.
+/// Builds a subject from a common name. A name that is too long is truncated, which is harmless because peers
+/// check the subject alternative name.
 fn subject(common_name: &str) -> Result<X509Name, ErrorStack> {
     let shortened: String = common_name.chars().take(LONGEST_COMMON_NAME).collect();
     let mut name = X509Name::builder()?;
@@ -125,6 +128,7 @@ fn begin_certificate(
     days: u16,
 ) -> Result<X509Builder, ErrorStack> {
     let mut serial = BigNum::new()?;
+    // A random 127-bit serial number is positive in 16 bytes and needs no record of earlier certificates.
     serial.rand(127, MsbOption::ONE, false)?;
     let serial = serial.to_asn1_integer()?;
     let now = clock::wall_ms() / 1000;

@@ -1,7 +1,8 @@
 //! Settings for the ZooKeeper clients inside ZKFC, YARN, HBase and Kafka.
 //!
-//! TLS is switched on by the ZooKeeper client's own system properties, which work in every version of these programs.
-//! Hadoop's `hadoop.zk.ssl.*` keys exist only from 3.4 on, and demand a client certificate.
+//! TLS is enabled through the ZooKeeper client's own system properties, which work in every version of these
+//! programs. Hadoop's `hadoop.zk.ssl.*` keys are not used, because they exist only in Hadoop 3.4 and later
+//! and require a client certificate.
 
 use std::path::Path;
 
@@ -9,14 +10,15 @@ use super::directory::{CLIENTS, File};
 use super::plan::{Member, Plan, Preset};
 use super::template::fill;
 
-/// Where the tutorial puts the `clients` directory on the clients' hosts.
+/// The path at which the tutorial installs the `clients` directory on client hosts.
 const INSTALLED: &str = "/etc/oxkeeper-clients";
 
+/// A program that uses ZooKeeper and for which client settings are generated.
 struct Component {
     folder: &'static str,
-    /// The first component of its principal.
+    /// The first component of the program's Kerberos principal.
     user: &'static str,
-    /// The environment variable with the flags of its JVM.
+    /// The environment variable that holds the program's JVM flags.
     variable: &'static str,
     settings_file: &'static str,
     settings: &'static str,
@@ -53,14 +55,15 @@ const COMPONENTS: [Component; 4] = [
     },
 ];
 
-/// The system properties with which a client reaches the ensemble.
+/// Returns the JVM flags that a client needs to connect to the ensemble.
 pub fn connection_flags(plan: &Plan, trust_store: &str) -> Vec<String> {
     match plan.preset {
         Preset::Standard => vec![
             "-Dzookeeper.client.secure=true".to_owned(),
             format!("-Dzookeeper.ssl.trustStore.location={trust_store}"),
             "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty".to_owned(),
-            // The principals have the names of the connect string, whatever the reverse DNS says.
+            // The server principals use the host names from the connect string, so the client must not
+            // replace those names with the result of a reverse DNS lookup.
             "-Dzookeeper.sasl.client.canonicalize.hostname=false".to_owned(),
         ],
         Preset::Mrs => vec![format!("-Dzookeeper.server.principal={}", plan.mrs_service())],

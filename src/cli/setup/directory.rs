@@ -1,9 +1,10 @@
-//! The output directory: creating files in it, and reading back what an earlier run left there.
+//! Creates files in the output directory, and reads back the files of an earlier run.
 //!
 //! # Invariants
 //!
 //! * No file is replaced, and a file has its final mode from the moment it is created.
-//! * Only the owner can enter the output directory and the directories of hosts, which later hold keytabs.
+//! * Only the owner can enter the output directory and the per-host directories, which will later hold
+//!   keytabs.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Write as _};
@@ -19,7 +20,8 @@ use super::plan::{Member, Plan};
 pub const HOSTS: &str = "hosts";
 pub const CA_KEY: &str = "ca/ca.key";
 pub const CA_CERTIFICATE: &str = "ca/ca.pem";
-/// The only directory that holds no secrets, and that is copied to hosts where other accounts read it.
+/// The directory of client settings. It is the only one that other users may read, because it holds no
+/// secrets and is copied to hosts where other accounts need it.
 pub const CLIENTS: &str = "clients";
 const PLAN: &str = "setup.json";
 
@@ -50,7 +52,7 @@ impl File {
     }
 }
 
-/// Creates the output directory, or accepts an empty one and closes it to other users.
+/// Creates the output directory, or accepts an existing empty one and makes it accessible only to its owner.
 pub fn create_empty(out: &Path) -> Result<(), SetupError> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(out);
     match created.and_then(|()| fs::read_dir(out)).map(|mut entries| entries.next()) {
@@ -77,7 +79,7 @@ pub fn read_plan(out: &Path) -> Result<Plan, SetupError> {
     serde_json::from_slice(&read(&path)?).map_err(|why| SetupError::unusable(&path, why))
 }
 
-/// The hosts that have a directory, in the order of their numbers.
+/// Returns the members that have a directory under `hosts`, sorted by server ID.
 pub fn read_members(out: &Path) -> Result<Vec<Member>, SetupError> {
     let hosts = out.join(HOSTS);
     let mut members: Vec<Member> = Vec::new();
@@ -94,7 +96,7 @@ pub fn read_members(out: &Path) -> Result<Vec<Member>, SetupError> {
         let id =
             String::from_utf8_lossy(&text).trim().parse().map_err(|why| SetupError::unusable(&myid, why))?;
         if let Some(other) = members.iter().find(|member| member.id == id) {
-            return Err(SetupError::unusable(&myid, format!("{} has the same number", other.host)));
+            return Err(SetupError::unusable(&myid, format!("{} has the same server ID", other.host)));
         }
         members.push(Member { id, host });
     }
@@ -106,7 +108,7 @@ pub fn read_authority(out: &Path) -> Result<Authority, SetupError> {
     let key = out.join(CA_KEY);
     match Authority::from_pem(&read(&key)?, &read(&out.join(CA_CERTIFICATE))?) {
         Ok(Some(authority)) => Ok(authority),
-        Ok(None) => Err(SetupError::unusable(&key, "this is not the key of ca.pem")),
+        Ok(None) => Err(SetupError::unusable(&key, "this key does not match the certificate in ca.pem")),
         Err(why) => Err(SetupError::unusable(&key, format!("this key or ca.pem is damaged: {why}"))),
     }
 }

@@ -1,4 +1,4 @@
-//! Why `oxkeeper setup` fails.
+//! The errors of `oxkeeper setup`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,17 +9,18 @@ use super::names::Host;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {
-    #[error("{0} is a member already; name each host once")]
+    #[error("{0} is already a member; list each host only once")]
     Duplicate(Host),
-    #[error("{0} is an address, but a host's principal needs its name; give the name that clients use")]
+    #[error("{0} is an IP address, but a Kerberos principal needs a host name; use the name that clients \
+         connect to")]
     Address(Host),
-    #[error("member numbers end at {0}")]
+    #[error("cannot add another member, because the highest allowed server ID is {0}")]
     TooManyMembers(u8),
-    #[error("--admin does not apply to the preset mrs, whose super user is the servers' own principal")]
+    #[error("--admin cannot be used with --preset mrs, where the super user is the servers' own principal")]
     AdminWithMrs,
-    #[error("{} is not empty, and nothing is overwritten; name a new directory, or add a host with --add", .0.display())]
+    #[error("{} is not empty, and setup never overwrites files; choose a new directory, or add a host with --add", .0.display())]
     NotEmpty(PathBuf),
-    #[error("{}: {why}; --add needs the complete directory of an earlier run", path.display())]
+    #[error("{}: {why}; --add needs the complete output directory of an earlier run", path.display())]
     Unusable { path: PathBuf, why: String },
     #[error("cannot write {}: {source}; remove what this run created before you try again", path.display())]
     Write { path: PathBuf, source: io::Error },
@@ -32,7 +33,7 @@ impl SetupError {
         SetupError::Unusable { path: path.to_owned(), why: why.to_string() }
     }
 
-    /// 2 for a wrong invocation, as in every command, and 1 otherwise.
+    /// Returns 2 for a usage error, like every other command, and 1 otherwise.
     pub fn exit_code(&self) -> i32 {
         match self {
             Self::Duplicate(_) | Self::Address(_) | Self::TooManyMembers(_) | Self::AdminWithMrs => 2,

@@ -1,4 +1,4 @@
-//! The directory of each host, and the scripts for the administrator.
+//! Generates the files for each host and the scripts for the administrator.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use super::error::SetupError;
 use super::plan::{MRS_PORT, Member, Plan, Preset, TLS_PORT};
 use super::template::fill;
 
-/// The account and paths of the packaged unit, or of its drop-in for MRS.
+/// The account and paths used by the packaged systemd unit, or by its drop-in file for MRS.
 struct Layout {
     account: &'static str,
     /// The arguments of `install` that let only root and the service read a file.
@@ -20,7 +20,7 @@ struct Layout {
     serve_options: &'static str,
     /// The part of zoo.cfg that depends on the preset.
     settings: &'static str,
-    /// The commands that create the directories, where the package has not.
+    /// Shell commands that create the directories, if the package does not create them.
     prepare: &'static str,
 }
 
@@ -44,7 +44,8 @@ const MRS: Layout = Layout {
     prepare: include_str!("templates/prepare-mrs.sh"),
 };
 
-/// The files of one host. Without an `authority`, the operator has the signing request signed.
+/// Returns the files for one host. Without an `authority` no certificate is included, and the operator has to
+/// get the signing request signed.
 pub fn files(
     plan: &Plan,
     member: &Member,
@@ -79,7 +80,8 @@ pub fn files(
             fill(include_str!("templates/reconfig.conf"), &values),
         ));
     }
-    // The shared principal of MRS exists already, and exporting it would invalidate the cluster's keytabs.
+    // With the MRS preset the shared principal already exists. Exporting it again would change its keys and
+    // invalidate the cluster's keytabs.
     if plan.preset == Preset::Standard {
         files.push(File::public(folder.join("kadmin.sh"), kadmin_script(&principal, "zookeeper.keytab")));
     }
@@ -88,7 +90,7 @@ pub fn files(
     Ok(files)
 }
 
-/// The scripts that create all keytabs, open a shell as the super user, and change the members.
+/// Returns the scripts that create all keytabs, open a shell as the super user, and change the membership.
 pub fn administration(plan: &Plan) -> Vec<File> {
     let principal = plan.admin_principal();
     let keytab = match plan.preset {
@@ -122,7 +124,8 @@ fn zoo_cfg(plan: &Plan, layout: &Layout, member: &Member, server_lines: &str) ->
         &[
             ("host", member.host.as_str()),
             ("realm", &realm),
-            // One backslash for the regular expression, doubled for the properties file.
+            // Escape each dot with a backslash for the regular expression, and double that backslash for the
+            // properties file.
             ("realm_pattern", &realm.replace('.', r"\\.")),
             ("conf", layout.conf),
             ("data", layout.data),

@@ -1,8 +1,9 @@
-//! `oxkeeper setup`: everything that the hosts of a new ensemble with Kerberos and TLS need, from their names.
+//! `oxkeeper setup`: generates the files for a new ensemble with Kerberos and TLS, given the names of its
+//! hosts.
 //!
-//! The command works on one directory and uses no network. It only ever creates files there. The choices of the first
-//! run are kept in `setup.json`, and the members are the directories below `hosts`, so adding a host changes no file
-//! that exists.
+//! The command works in a single output directory, where it only ever creates files, and does not use the
+//! network. The options of the first run are saved in `setup.json`, and the list of members is derived from
+//! the directories under `hosts`. Adding a host therefore does not change any existing file.
 
 mod authority;
 mod clients;
@@ -27,9 +28,10 @@ use plan::{Issuer, Member, Plan, Preset};
 
 /// Write the files for a new ensemble with Kerberos and TLS
 ///
-/// Writes a directory for each host with zoo.cfg, myid, a JAAS file, a TLS key and certificate, and a script that
-/// installs them. Also writes the kadmin commands for the keytabs, and client settings for ZKFC, YARN, HBase and
-/// Kafka. It uses no network and overwrites nothing. The page tutorial.md has the steps.
+/// Writes a directory for each host with zoo.cfg, myid, a JAAS file, a TLS key and certificate, and a script
+/// that installs them. Also writes the kadmin commands that create the keytabs, and client settings for ZKFC,
+/// YARN, HBase and Kafka. The command does not use the network and never overwrites a file. See tutorial.md
+/// in the manual for the steps.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
@@ -37,36 +39,37 @@ Examples:
   oxkeeper setup --out ensemble --add zk4.example.com
   oxkeeper setup --preset mrs --realm HADOOP.COM --out ensemble 192.168.0.11 192.168.0.12 192.168.0.13")]
 pub struct SetupArgs {
-    /// The members, by the full names that clients use
+    /// The members' fully qualified host names, as clients use them
     #[arg(value_name = "HOST", required_unless_present = "add")]
     hosts: Vec<Host>,
     /// The Kerberos realm
     #[arg(long, required_unless_present = "add")]
     realm: Option<Realm>,
-    /// The directory to write; it must be new or empty, except with --add
+    /// The output directory; it must be new or empty, except with --add
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// Add a host to the directory of an earlier run
+    /// Add a host to the output directory of an earlier run
     #[arg(long, value_name = "HOST", conflicts_with_all = ["hosts", "realm", "preset", "csr", "reconfig", "admin"])]
     add: Option<Host>,
-    /// The ports, paths and principals to use
+    /// The set of ports, paths and principals to use
     #[arg(long, value_enum, default_value_t = Preset::Standard)]
     preset: Preset,
-    /// Write signing requests for your own certificate authority instead of creating one
+    /// Write certificate signing requests for your own certificate authority instead of creating a new
+    /// authority
     #[arg(long)]
     csr: bool,
-    /// Allow changes of members without a restart; the server can then rewrite its zoo.cfg
+    /// Allow membership changes without a restart; the server can then rewrite its zoo.cfg
     #[arg(long)]
     reconfig: bool,
     /// The name of the principal to create as the super user [default: zkadmin]
     #[arg(long, value_name = "NAME")]
     admin: Option<User>,
-    /// The lifetime of the hosts' certificates
+    /// The number of days for which the hosts' certificates are valid
     #[arg(long, value_name = "DAYS", default_value_t = 825, value_parser = clap::value_parser!(u16).range(1..=3650))]
     days: u16,
 }
 
-/// Runs `oxkeeper setup`; returns the exit code.
+/// Runs `oxkeeper setup` and returns the exit code.
 pub fn run(args: &SetupArgs) -> i32 {
     match execute(args) {
         Ok(report) => {
@@ -80,7 +83,7 @@ pub fn run(args: &SetupArgs) -> i32 {
     }
 }
 
-/// Writes the files, and returns the text that tells the operator how to continue.
+/// Writes the files, and returns the instructions to print for the operator.
 fn execute(args: &SetupArgs) -> Result<String, SetupError> {
     match (&args.add, &args.realm) {
         (Some(host), _) => add(&args.out, host, args.days),
@@ -123,15 +126,16 @@ fn create(args: &SetupArgs, realm: &Realm) -> Result<String, SetupError> {
     directory::create_empty(&args.out)?;
     directory::write(&args.out, &files)?;
 
-    let mut report = format!("Wrote the files of {} hosts to {}.\n", members.len(), args.out.display());
+    let mut report = format!("Wrote the files for {} hosts to {}.\n", members.len(), args.out.display());
     if members.len() < 3 {
         report += "Note: an ensemble needs three members to survive the loss of one.\n";
     } else if members.len() % 2 == 0 {
-        report += "Note: an even number of members survives no more losses than one member fewer.\n";
+        report += "Note: an ensemble with an even number of members tolerates no more failures than one with \
+             one member fewer.\n";
     }
     report += &next_steps(&plan, &args.out, "HOST");
     report += "  - On each host: systemctl enable --now oxkeeper\n";
-    report += &format!("  - Configure the clients from {}\n", args.out.join("clients").display());
+    report += &format!("  - Configure the clients with the files in {}\n", args.out.join("clients").display());
     Ok(report)
 }
 
@@ -148,9 +152,9 @@ fn add(out: &Path, host: &Host, days: u16) -> Result<String, SetupError> {
     directory::write(out, &hosts::files(&plan, &member, &lines, authority.as_ref(), days)?)?;
 
     let Member { id, host } = &member;
-    let mut report = format!("Wrote the files of {host}, which is member {id}.\n");
+    let mut report = format!("Wrote the files for {host}, which is member {id}.\n");
     report += &next_steps(&plan, out, host.as_str());
-    report += &format!("  - Add it to the ensemble as members.md describes, with ID={id} HOST={host}\n");
+    report += &format!("  - Add it to the ensemble as described in members.md, with ID={id} HOST={host}\n");
     report += &format!("  - Give the clients the new connect string: {}\n", plan.connect_string(&members));
     Ok(report)
 }
@@ -161,8 +165,9 @@ fn next_steps(plan: &Plan, out: &Path, host: &str) -> String {
     let mut steps = "Next:\n".to_owned();
     if plan.issuer == Issuer::Site {
         steps += &format!(
-            "  - Have {folder}/server.csr signed for server and client authentication. Save the result beside it\n    \
-             as server.crt, and your authority's certificate as ca.pem, there and in {}\n",
+            "  - Have {folder}/server.csr signed for server and client authentication.\n    \
+             Save the signed certificate as server.crt and your authority's certificate as ca.pem in that\n    \
+             directory, and copy ca.pem to {}\n",
             out.join("clients").display()
         );
     }

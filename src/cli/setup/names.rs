@@ -1,10 +1,11 @@
-//! The names that an operator gives to `oxkeeper setup`.
+//! Validated host, realm and user names for `oxkeeper setup`.
 //!
 //! # Invariants
 //!
-//! * A name consists of ASCII letters, digits, `.`, `-` and `_`, and starts with neither `.` nor `-`. It is therefore
-//!   plain text in a shell word, a kadmin command, a properties, JAAS or XML file, and one component of a path. The
-//!   templates rely on this instead of escaping. Names that are read back from files pass the same checks.
+//! * A name consists of ASCII letters, digits, `.`, `-` and `_`, and does not start with `.` or `-`. It
+//!   therefore has no special meaning in a shell word, a kadmin command, or a properties, JAAS or XML file,
+//!   and it is a single path component. The templates rely on this instead of escaping.
+//! * Names that are read back from files go through the same checks.
 
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -12,13 +13,14 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest name in the DNS, and the longest label in it.
+/// The maximum length of a DNS name.
 const LONGEST_NAME: usize = 253;
+/// The maximum length of one label of a DNS name.
 const LONGEST_LABEL: usize = 63;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BadName {
-    #[error("expected a host name of letters, digits and hyphens between dots, without a port")]
+    #[error("expected a host name without a port, consisting of letters, digits, hyphens and dots")]
     Host,
     #[error("expected a realm of letters, digits, '.', '-' and '_', such as EXAMPLE.COM")]
     Realm,
@@ -26,7 +28,7 @@ pub enum BadName {
     User,
 }
 
-/// A host name in lower case, as Kerberos clients spell it, or an IPv4 address.
+/// An IPv4 address, or a host name in lower case, which is how Kerberos clients spell it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host(String);
 
@@ -35,7 +37,7 @@ pub struct Host(String);
 #[serde(try_from = "String")]
 pub struct Realm(String);
 
-/// A principal of one component, without its realm.
+/// A Kerberos principal with a single component, without its realm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct User(String);

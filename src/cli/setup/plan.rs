@@ -1,4 +1,4 @@
-//! The choices that hold for all hosts of an ensemble, and the names that follow from them.
+//! The options that apply to all hosts of an ensemble, and the principals and addresses derived from them.
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -6,20 +6,20 @@ use serde::{Deserialize, Serialize};
 use super::error::SetupError;
 use super::names::{Host, Realm, User};
 
-/// TTL znodes need member numbers of at most 254.
+/// The highest server ID that is assigned. TTL znodes require server IDs of at most 254.
 const HIGHEST_ID: u8 = 254;
 const DEFAULT_ADMIN: &str = "zkadmin";
 
 pub const TLS_PORT: u16 = 2281;
-/// The plain client port in FusionInsight's numbering.
+/// The plaintext client port that FusionInsight uses.
 pub const MRS_PORT: u16 = 24002;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Preset {
-    /// The packaged unit, a principal for each host, and TLS on every port
+    /// The packaged systemd unit, a principal for each host, and TLS on every port
     Standard,
-    /// FusionInsight MRS: its account, paths, client port and shared principal
+    /// The account, paths, client port and shared principal of FusionInsight MRS
     Mrs,
 }
 
@@ -27,13 +27,13 @@ pub enum Preset {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Issuer {
-    /// One that the first run created.
+    /// An authority that the first run created.
     Generated,
-    /// The site's own, which gets signing requests.
+    /// The organization's own authority, for which only signing requests are written.
     Site,
 }
 
-/// The content of `setup.json`.
+/// The options of the first run, as saved in `setup.json`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
@@ -57,7 +57,7 @@ impl Member {
 }
 
 impl Plan {
-    /// Checks that `host` can join `members` under this plan, and gives it the next number.
+    /// Checks that `host` can join `members` under this plan, and assigns it the next server ID.
     pub fn admit(&self, host: &Host, members: &[Member]) -> Result<Member, SetupError> {
         match self.preset {
             Preset::Standard if host.is_address() => return Err(SetupError::Address(host.clone())),
@@ -74,7 +74,8 @@ impl Plan {
         Ok(Member { id: highest + 1, host: host.clone() })
     }
 
-    /// The `server.N` lines. With `reconfig`, a `joiner` starts as an observer and is promoted once it has the data.
+    /// Returns the `server.N` lines. With `reconfig`, the `joiner` starts as an observer and is promoted once
+    /// it has the data.
     pub fn server_lines(&self, members: &[Member], joiner: Option<&Member>) -> String {
         let line = |member: &Member| {
             let role = if self.reconfig && Some(member) == joiner { ":observer" } else { "" };

@@ -1,10 +1,11 @@
 //! Fills in the `{{name}}` placeholders of the files in `templates`.
 
-/// Replaces every placeholder. Values are inserted unescaped: see [`super::names`] for why that is safe.
+/// Replaces every placeholder. Values are inserted without escaping; the `names` module explains why that is
+/// safe.
 ///
 /// # Panics
 ///
-/// If a placeholder has no value.
+/// Panics if a placeholder is not closed or has no value.
 pub fn fill(template: &str, values: &[(&str, &str)]) -> String {
     let mut parts = template.split("{{");
     let mut text = parts.next().unwrap_or_default().to_owned();

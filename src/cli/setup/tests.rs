@@ -38,7 +38,7 @@ fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     files
 }
 
-/// Loads a host's configuration from where it was generated, and requires that the loader has no complaint.
+/// Loads a host's configuration from the output directory, and asserts that the loader reports no findings.
 fn load(out: &Path, host: &str) -> Settings {
     let folder = out.join("hosts").join(host);
     let mut text = fs::read_to_string(folder.join("zoo.cfg")).unwrap();

@@ -1,15 +1,16 @@
-//! ACL lists as the shell reads them: `scheme:id:perms,…`.
-//!
-//! # Invariants
-//!
-//! * An entry of another form, and a letter that is no permission, is named and left out.
+//! Parses ACLs in the shell's syntax, `scheme:id:perms,…`.
 
 use crate::types::{Acl, Id, perms};
 
-/// The list, and what was left out of it, as zkCli.sh says it.
+/// Parses an ACL, and returns its entries together with any warnings.
+///
+/// A malformed entry or an unknown permission letter is skipped, and produces a warning in the wording of
+/// `zkCli.sh`.
 pub fn parse(text: &str) -> (Vec<Acl>, Vec<String>) {
     let (mut list, mut complaints) = (Vec::new(), Vec::new());
     for entry in text.split(',') {
+        // The ID may itself contain colons, as IPv6 addresses and digests do, so split at the first and the
+        // last.
         let parts = entry.split_once(':').and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once(':')?)));
         let Some((scheme, (id, letters))) = parts else {
             complaints.push(format!("{entry} does not have the form scheme:id:perm"));

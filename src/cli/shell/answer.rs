@@ -1,10 +1,11 @@
-//! What a command has to say, as text that scripts know or as JSON.
+//! Formats the results and errors of shell commands, as `zkCli.sh` text or as JSON.
 //!
 //! # Invariants
 //!
-//! * Text is ZooKeeper's to the letter, on the stream (out or err) that ZooKeeper uses, except that control characters are
-//!   escaped. Data that is piped is written byte for byte.
-//! * JSON is one object a line, on standard output only.
+//! * The text is exactly that of `zkCli.sh` and goes to the same stream, because scripts depend on it. The
+//!   only difference is that control characters are escaped. Znode data that is piped to another program is
+//!   written byte for byte.
+//! * JSON output is one object per line, and goes only to standard output.
 
 use super::localtime;
 use crate::cli::output::{self, Destination};
@@ -17,53 +18,55 @@ use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::io::Write as _;
 
-/// How data is shown.
+/// The format in which znode data is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Format {
-    /// As UTF-8.
+    /// UTF-8 text.
     Plain,
     Base64,
-    /// A table of bytes.
+    /// A hex dump.
     Hex,
 }
 
-/// One thing that a command says.
+/// One item of a command's output.
 #[derive(Clone, Debug)]
 pub enum Answer {
-    /// A line on standard output; `name` is its key in JSON.
+    /// A line on standard output. The first field is its key in JSON.
     Line(&'static str, String),
-    /// A number on a line of standard output.
+    /// A number on its own line of standard output. The first field is its key in JSON.
     Number(&'static str, i64),
     /// A line on standard error.
     Note(String),
-    /// A znode was created.
+    /// The path of a znode that was created. Like `zkCli.sh`, the text format prints it on standard error.
     Created(String),
-    /// A znode of a recursive listing.
+    /// One path of a recursive listing.
     Path(String),
-    /// Children and, if asked for, the stat.
+    /// The children of a znode and, if requested, its stat.
     Children(Vec<String>, Option<Stat>),
-    /// Data and, if asked for, the stat.
+    /// The data of a znode and, if requested, its stat.
     Data(Option<Vec<u8>>, Format, Option<Stat>),
     Stat(Stat),
-    /// An ACL and, if asked for, the stat.
+    /// The ACL of a znode and, if requested, its stat.
     Acl(Vec<Acl>, Option<Stat>),
-    /// Paths in brackets.
+    /// A list of paths, printed in brackets. The first field is its key in JSON.
     List(&'static str, Vec<String>),
-    /// Scheme and user of each identity.
+    /// The scheme and user of each identity of the session.
     Identities(Vec<(String, String)>),
     Event(WatchedEvent),
 }
 
-/// Where answers go.
+/// Prints the output of commands as text or as JSON.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Voice {
-    /// JSON instead of text.
+    /// Whether to print JSON instead of text.
     pub json: bool,
 }
 
 impl Voice {
-    /// Says it. A reader that went away is none of the command's business.
+    /// Prints one item. Write errors are ignored, so a closed pipe does not make the command fail.
     pub fn say(self, answer: &Answer) {
+        // Data that is piped to a program bypasses `render`, which would escape it and cannot return invalid
+        // UTF-8.
         if let Answer::Data(Some(data), Format::Plain, stat) = answer
             && !self.json
             && Destination::of_stdout() == Destination::Program
@@ -77,7 +80,7 @@ impl Voice {
         let _ = output::stderr().write_all(err.as_bytes());
     }
 
-    /// The text for standard output and for standard error.
+    /// Returns the text for standard output and the text for standard error.
     pub fn render(self, answer: &Answer) -> (String, String) {
         if self.json {
             return (format!("{}\n", escape_lines(&to_json(answer).to_string())), String::new());
@@ -146,7 +149,7 @@ fn to_json(answer: &Answer) -> Value {
     }
 }
 
-/// Data that is no UTF-8 is shown in base64, so that nothing is lost.
+/// Converts znode data to JSON. Data that is not valid UTF-8 is encoded in Base64 so that nothing is lost.
 fn data_json(data: Option<&[u8]>, format: Format) -> Value {
     let Some(bytes) = data else { return json!({ "data": null, "encoding": "utf-8" }) };
     match (format, std::str::from_utf8(bytes)) {
@@ -175,7 +178,7 @@ fn shown(bytes: &[u8], format: Format) -> String {
     }
 }
 
-/// The table that Netty prints, without a line feed at its end.
+/// Formats bytes like Netty's hex dump, without a trailing newline.
 fn hex_dump(bytes: &[u8]) -> String {
     const RULE: &str = "+--------+-------------------------------------------------+----------------+";
     let mut text = String::new();
@@ -194,7 +197,7 @@ fn hex_dump(bytes: &[u8]) -> String {
     text + RULE
 }
 
-/// A stat, a field a line.
+/// Formats a stat with one field per line. Returns an empty string for `None`.
 fn stat_text(stat: Option<&Stat>) -> String {
     let Some(s) = stat else { return String::new() };
     let mut t = String::new();
@@ -212,7 +215,7 @@ fn stat_text(stat: Option<&Stat>) -> String {
     t
 }
 
-/// An identity in jute's text form.
+/// Formats the ID of an ACL entry in Jute's text form, as `zkCli.sh` prints it.
 fn id_text(acl: &Acl) -> String {
     let quote = |text: &str| {
         let mut out = String::with_capacity(text.len());
@@ -232,7 +235,7 @@ fn id_text(acl: &Acl) -> String {
     format!("'{},'{}", quote(&acl.id.scheme), quote(&acl.id.id))
 }
 
-/// Permissions as letters.
+/// Formats permission bits as letters, in the order `cdrwa`.
 pub fn perms_text(bits: i32) -> String {
     [(perms::CREATE, 'c'), (perms::DELETE, 'd'), (perms::READ, 'r'), (perms::WRITE, 'w'), (perms::ADMIN, 'a')]
         .iter()
@@ -241,34 +244,37 @@ pub fn perms_text(bits: i32) -> String {
         .collect()
 }
 
-/// Why a command failed: what to print and the exit code of one-shot mode.
+/// The failure of a shell command: the message to print and the exit code.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Failure {
-    /// The line.
+    /// The message to print. It is empty for an error created by `bad_arguments` until the usage text is
+    /// filled in.
     pub message: String,
-    /// Exit code.
+    /// The exit code of the shell if this was its last command.
     pub exit: i32,
-    /// ZooKeeper's code, if a server or the session refused.
+    /// The ZooKeeper error code, if the error came from a server or from the session.
     pub code: Option<Code>,
 }
 
 impl Failure {
-    /// A wrong command line.
+    /// Creates an error for an invalid command line.
     pub fn usage(message: impl Into<String>) -> Failure {
         Failure { message: message.into(), exit: 1, code: None }
     }
 
-    /// The command's words do not fit it: the shell answers with its usage.
+    /// Creates an error without a message, for arguments that do not fit the command. The shell prints the
+    /// command's usage text instead.
     pub fn misuse() -> Failure {
         Failure::usage("")
     }
 
-    /// The same with `usage`, if this is a misuse.
+    /// Fills in the usage text if the error was created by `bad_arguments`. Other errors are returned
+    /// unchanged.
     pub fn or_usage(self, usage: impl FnOnce() -> String) -> Failure {
         if self.message.is_empty() { Failure::usage(usage()) } else { self }
     }
 
-    /// As JSON or text.
+    /// Prints the error, as JSON on standard output or as text on standard error.
     pub fn tell(&self, voice: Voice) {
         if voice.json {
             let code = self.code.map(|c| format!("{c:?}"));
@@ -281,7 +287,7 @@ impl Failure {
 }
 
 impl Failure {
-    /// A failed operation about `path`, empty if it was about none.
+    /// Creates an error for a failed operation on `path`, which is empty if the operation has no path.
     pub fn about(e: &ClientError, path: &str) -> Failure {
         Failure { message: super::messages::of_error(e, path), exit: 1, code: Some(e.code()) }
     }

@@ -1,8 +1,7 @@
-//! Completion of the line being edited: commands, and paths that exist.
+//! Tab completion of command names and znode paths in the interactive shell.
 //!
-//! # Invariants
-//!
-//! * Completion never changes anything, and gives up soon on a server that is slow.
+//! Completion only reads from the ensemble and sets no watches. It gives up after a short time if the server
+//! is slow.
 
 use super::table::COMMANDS;
 use super::walk::child;
@@ -18,19 +17,22 @@ use rustyline::{Context, Helper};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Asks the session of the moment for children.
+/// A function that lists the children of a path through the current session.
 pub type Children = Box<dyn Fn(&str) -> Vec<String> + Send>;
 
-/// The helper of the line editor.
+/// The `rustyline` helper that provides completion.
 pub struct Completion {
-    /// Children of a path; replaced when the shell connects elsewhere.
+    /// Lists the children of a path. It is replaced after each command, because `connect` starts a new
+    /// session.
     pub children: Arc<Mutex<Children>>,
 }
 
-/// Children of a path through `client`, none after a short wait.
+/// Returns a function that lists children through `client`. The function returns an empty list if the request
+/// fails or takes longer than `SHELL_COMPLETION_MS`.
 pub fn children_of(client: Client) -> Children {
     Box::new(move |path| {
         let (client, path) = (client.clone(), path.to_owned());
+        // The line editor calls this synchronously, so the timeout needs a runtime of its own.
         let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_time().build() else {
             return Vec::new();
         };
@@ -40,7 +42,8 @@ pub fn children_of(client: Client) -> Children {
     })
 }
 
-/// Where the word under the cursor begins, and what it could become.
+/// Returns the offset at which the word under the cursor starts, and its possible completions. `before` is
+/// the part of the line before the cursor.
 pub fn candidates(before: &str, children: &dyn Fn(&str) -> Vec<String>) -> (usize, Vec<String>) {
     let start = before.rfind(char::is_whitespace).map_or(0, |at| at + 1);
     let word = before.get(start..).unwrap_or_default();
@@ -52,7 +55,8 @@ pub fn candidates(before: &str, children: &dyn Fn(&str) -> Vec<String>) -> (usiz
     let directory = if cut == 0 { "/" } else { word.get(..cut).unwrap_or("/") };
     let prefix = word.get(cut + 1..).unwrap_or_default();
     let mut names = children(directory);
-    // The line editor prints candidates as they are, and an escaped name would be another path.
+    // The line editor prints candidates without escaping, and an escaped name would be a different path.
+    // Names with control characters are therefore not offered.
     names.retain(|name| !name.contains(is_control));
     sort(&mut names);
     let found = names.iter().filter(|n| n.starts_with(prefix)).map(|n| child(directory, n)).collect();

@@ -1,8 +1,9 @@
-//! The loop over lines: an editor on a terminal, plain reading otherwise.
+//! The input loop of the interactive shell. It uses a line editor on a terminal, and reads plain lines
+//! otherwise.
 //!
 //! # Invariants
 //!
-//! * Lines that may carry a password are not written to the history file.
+//! * `addauth` lines are never written to the history file, because they may contain a password.
 
 use super::complete::{Completion, children_of};
 use super::{Next, Shell};
@@ -15,7 +16,7 @@ use std::io::{BufRead, IsTerminal, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-/// Reads and carries out lines until `quit` or the end of the input.
+/// Reads and executes lines until `quit` or the end of the input.
 pub fn run(shell: &mut Shell) {
     if !shell.voice.json {
         println!("Welcome to ZooKeeper!\nJLine support is enabled");
@@ -24,13 +25,13 @@ pub fn run(shell: &mut Shell) {
     if std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
         match edited(shell) {
             Ok(()) => return,
-            Err(e) => eprintln!("no line editor on this terminal ({e}), reading plain lines"),
+            Err(e) => eprintln!("cannot use the line editor on this terminal ({e}); continuing without line editing"),
         }
     }
     plain(shell);
 }
 
-/// Reads lines without an editor. Prompts are printed even into a pipe, as zkCli.sh does.
+/// Reads lines without an editor. Like `zkCli.sh`, it prints prompts even if the output is a pipe.
 fn plain(shell: &mut Shell) {
     let stdin = std::io::stdin();
     let echoed = stdin.is_terminal() && std::io::stdout().is_terminal();
@@ -45,8 +46,8 @@ fn plain(shell: &mut Shell) {
             Ok(n) if n > 0 => {}
             _ => break,
         }
-        // Scripts expect each answer on a line of its own, so the prompt's line has to end even if no terminal
-        // echoes the input. The command is not repeated, because it may contain a password.
+        // Scripts expect each result on a line of its own, so the prompt line must be ended even if no
+        // terminal echoes the input. The command itself is not echoed, because it may contain a password.
         if !shell.voice.json && !echoed {
             println!();
         }
@@ -59,6 +60,7 @@ fn plain(shell: &mut Shell) {
     }
 }
 
+/// Reads lines with the line editor, which provides history and completion.
 fn edited(shell: &mut Shell) -> rustyline::Result<()> {
     let config = Config::builder()
         .max_history_size(SHELL_HISTORY_LINES)?
@@ -72,6 +74,7 @@ fn edited(shell: &mut Shell) -> rustyline::Result<()> {
     if let Some(file) = &file {
         let _ = editor.load_history(file);
     }
+    // Route watch events through the editor, so that they appear above the line that is being edited.
     let mut printer = editor.create_external_printer()?;
     if let Ok(mut print) = shell.watching.print.lock() {
         *print = Box::new(move |text| {
@@ -89,6 +92,7 @@ fn edited(shell: &mut Shell) -> rustyline::Result<()> {
             let _ = editor.add_history_entry(line.as_str());
         }
         let next = shell.line(&line);
+        // The command may have been `connect`, so point completion at the current session.
         if let Ok(mut children) = children.lock() {
             *children = children_of(shell.zk());
         }
@@ -102,7 +106,7 @@ fn edited(shell: &mut Shell) -> rustyline::Result<()> {
     Ok(())
 }
 
-/// `~/.oxkeeper_history`; none without a home.
+/// Returns the path of `~/.oxkeeper_history`, or `None` if `HOME` is unset or empty.
 fn history_file() -> Option<PathBuf> {
     std::env::var_os("HOME").filter(|home| !home.is_empty()).map(|home| {
         let mut path = PathBuf::from(home);

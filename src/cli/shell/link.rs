@@ -1,8 +1,8 @@
-//! The shell's session, and the printer of its events.
+//! The shell's ZooKeeper session, and the task that prints its watch events.
 //!
 //! # Invariants
 //!
-//! * Events that arrived before a reply are printed before the reply's answer.
+//! * Events that arrived before a reply are printed before the output of the command that received the reply.
 
 use super::answer::{Answer, Voice};
 use crate::cli::output;
@@ -14,24 +14,25 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot};
 
-/// Where the text of an event goes: standard output, or above the line being edited.
+/// A function that writes the text of an event, either to standard output or above the line that is being
+/// edited.
 pub type Print = Box<dyn FnMut(String) + Send>;
 
-/// What printing of events depends on; shared with the printer's task.
+/// Prints watch events. The shell shares these settings with the task that receives the events.
 #[derive(Clone)]
 pub struct Watching {
-    /// `printwatches`.
+    /// Whether events are printed, as set by the `printwatches` command.
     pub on: Arc<AtomicBool>,
-    /// Where to.
+    /// Writes the text of an event.
     pub print: Arc<Mutex<Print>>,
-    /// As what.
+    /// Formats events as text or as JSON.
     pub voice: Voice,
-    /// Print changes of the session's state, too?
+    /// Whether changes of the session state are printed as well.
     pub states: bool,
 }
 
 impl Watching {
-    /// Prints on standard output.
+    /// Creates a printer that writes to standard output.
     pub fn new(voice: Voice, states: bool) -> Watching {
         let print: Print = Box::new(|text| {
             use std::io::Write as _;
@@ -52,14 +53,15 @@ impl Watching {
     }
 }
 
-/// A session with its printer.
+/// A session together with the task that prints its events.
 pub struct Link {
     zk: Blocking,
+    /// Asks the printing task to reply once it has printed all pending events.
     flush: mpsc::Sender<oneshot::Sender<()>>,
 }
 
 impl Link {
-    /// Starts a session; returns at once.
+    /// Starts a session without waiting for it to be established.
     pub fn start(config: ClientConfig, watching: Watching) -> Result<Link, ClientError> {
         let (zk, events) = Blocking::start(config)?;
         let (flush, flushes) = mpsc::channel(1);
@@ -67,12 +69,11 @@ impl Link {
         Ok(Link { zk, flush })
     }
 
-    /// The handle.
     pub fn client(&self) -> &Client {
         self.zk.client()
     }
 
-    /// Waits for a future, then for the printing of the events that came before its end.
+    /// Waits for `future`, and then until all events that arrived before it completed have been printed.
     pub fn wait<F: Future>(&self, future: F) -> F::Output {
         let output = self.zk.wait(future);
         self.zk.wait(async {
@@ -84,7 +85,7 @@ impl Link {
         output
     }
 
-    /// The name of the state in the prompt (`ZooKeeper.States`).
+    /// Returns the name of the session state for the prompt, as in `ZooKeeper.States`.
     pub fn state_name(&self) -> &'static str {
         match self.client().state() {
             SessionState::Connecting => "CONNECTING",
@@ -95,7 +96,7 @@ impl Link {
         }
     }
 
-    /// May the session still be used?
+    /// Returns whether the session can still be used.
     pub fn is_alive(&self) -> bool {
         !matches!(self.client().state(), SessionState::Over(_))
     }
@@ -107,6 +108,7 @@ async fn print_events(
     watching: Watching,
 ) {
     loop {
+        // `biased` gives events priority, so a flush request is answered only when no event is pending.
         tokio::select! {
             biased;
             event = events.recv() => match event {

@@ -1,13 +1,11 @@
-//! Dates in the user's time zone, as `Date.toString` prints them.
+//! Formats dates in the user's time zone, like Java's `Date.toString`.
 //!
-//! # Invariants
-//!
-//! * Without a readable time zone dates are in UTC, and say so.
+//! If the time zone cannot be determined, dates are printed in UTC and labelled as such.
 
 use crate::types::java::java_date;
 use tz::{TimeZone, UtcDateTime};
 
-/// `Fri Nov 20 08:14:32 CET 2026` for milliseconds since 1970.
+/// Formats milliseconds since the Unix epoch, for example as `Fri Nov 20 08:14:32 CET 2026`.
 pub fn date(millis: i64) -> String {
     TimeZone::local().ok().and_then(|zone| in_zone(millis, &zone)).unwrap_or_else(|| java_date(millis))
 }
@@ -21,6 +19,7 @@ fn in_zone(millis: i64, zone: &TimeZone) -> Option<String> {
         "" => "UTC",
         name => name,
     };
+    // `java_date` formats only UTC, so give it the shifted time and replace the name of the zone.
     Some(java_date(shifted).replacen(" UTC ", &format!(" {name} "), 1))
 }
 
@@ -34,6 +33,6 @@ mod tests {
         assert_eq!(in_zone(1_795_162_472_000, &zone).as_deref(), Some("Fri Nov 20 09:14:32 CET 2026"));
         assert_eq!(in_zone(1_784_563_200_000, &zone).as_deref(), Some("Mon Jul 20 18:00:00 CEST 2026"));
         assert_eq!(in_zone(0, &TimeZone::utc()).as_deref(), Some("Thu Jan 01 00:00:00 UTC 1970"));
-        assert!(date(i64::MAX).contains("UTC"), "a date that no calendar has is still a text");
+        assert!(date(i64::MAX).contains("UTC"), "an out-of-range date must still be formatted");
     }
 }

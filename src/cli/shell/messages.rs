@@ -1,13 +1,12 @@
-//! Texts of failures, as zkCli.sh prints them.
+//! Error messages in the wording of `zkCli.sh`.
 //!
-//! # Invariants
-//!
-//! * A text names the path as the user wrote it; Java's "null" stands where it has none.
+//! A message contains the path as the user typed it. Where there is no path, it contains "null", as in Java.
 
 use crate::client::{ClientError, LOGIN, NEEDS_LOGIN};
 use crate::error::Code;
 
-/// The line for a failed operation about `path`; a second one says what Java leaves to its log.
+/// Returns the message for a failed operation on `path`. For some errors a second line gives the cause, which
+/// the Java client only writes to its log.
 pub fn of_error(e: &ClientError, path: &str) -> String {
     match e {
         ClientError::Refused { code: Code::SessionClosedRequireSaslAuth, .. } => {
@@ -17,7 +16,7 @@ pub fn of_error(e: &ClientError, path: &str) -> String {
         ClientError::Refused { code, path } | ClientError::Multi { code, path, .. } => of_code(*code, path),
         ClientError::Path { path, .. } => bad_path(path).unwrap_or_else(|| e.to_string()),
         ClientError::Config(_) | ClientError::Protocol(_) | ClientError::Unreachable(_) => e.to_string(),
-        // Java says no more than its code; who asked for a login is told what became of it.
+        // The Java client prints only the error code. If SASL authentication failed, the reason is added.
         ClientError::AuthFailed(why) if why.starts_with(LOGIN) => {
             format!("{}\n{why}", of_code(e.code(), path))
         }
@@ -25,7 +24,7 @@ pub fn of_error(e: &ClientError, path: &str) -> String {
     }
 }
 
-/// The line for an error code about a path, empty if there is none.
+/// Returns the message for an error code. `path` is empty if the operation has no path.
 pub fn of_code(code: Code, path: &str) -> String {
     let shown = if path.is_empty() { "null" } else { path };
     match code {
@@ -52,7 +51,7 @@ pub fn of_code(code: Code, path: &str) -> String {
     }
 }
 
-/// The text of Java's `KeeperException`.
+/// Returns the message of Java's `KeeperException` for an error code.
 pub fn keeper_error(code: Code, path: &str) -> String {
     let name = match code {
         Code::Ok => "ok",
@@ -92,8 +91,8 @@ pub fn keeper_error(code: Code, path: &str) -> String {
     }
 }
 
-/// What is wrong with a path, in Java's words and with Java's positions (UTF-16 units).
-/// `None`: nothing.
+/// Returns the Java client's error message for an invalid path, or `None` if the path is valid. As in Java,
+/// positions are counted in UTF-16 code units.
 pub fn bad_path(path: &str) -> Option<String> {
     let units: Vec<u16> = path.encode_utf16().collect();
     let slash = u16::from(b'/');

@@ -1,13 +1,10 @@
-//! `oxkeeper shell`: zkCli.sh's commands, flags, texts and exit codes.
+//! `oxkeeper shell`: a replacement for `zkCli.sh` with the same commands, flags, output and exit codes.
 //!
-//! One-shot with a command behind the flags, interactive without. `--json` turns
-//! answers into one JSON object a line.
+//! If a command follows the options, the shell runs that command and exits. Otherwise it is interactive. The
+//! exit code is that of the last command: 0 for success, 1 for a failure, or 127 for an unknown command.
 //!
-//! # Invariants
-//!
-//! * Answers go to standard output, remarks and failures to standard error, as in
-//!   zkCli.sh; with `--json` everything goes to standard output.
-//! * The exit code is that of the last command: 0, 1, or 127 for an unknown one.
+//! As in `zkCli.sh`, results go to standard output, and notes and errors go to standard error. With `--json`,
+//! everything goes to standard output as one JSON object per line.
 
 pub mod acl;
 mod answer;
@@ -36,35 +33,37 @@ use std::future::Future;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Exit code of a command that nobody knows.
+/// Exit code for an unknown command.
 const NOT_FOUND: i32 = 127;
-/// Exit code of a wrong invocation.
+/// Exit code for invalid options or client settings.
 const BAD_INVOCATION: i32 = 2;
 
-/// What a line means for the loop that read it.
+/// Tells the input loop whether to continue after a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Next {
-    /// The next line.
+    /// Read the next line.
     Go,
-    /// The end.
+    /// Exit the shell.
     Quit,
 }
 
-/// The shell's state.
+/// The state of a running shell.
 pub struct Shell {
     startup: Startup,
     voice: Voice,
     watching: Watching,
     link: Link,
+    /// The connect string of the current session.
     host: String,
+    /// The lines entered since the shell started, for `history` and `redo`.
     history: Vec<String>,
-    /// Number of the line being carried out.
+    /// The number of the current line, which is shown in the prompt and is its index in `history`.
     count: usize,
     /// Exit code of the last command.
     exit: i32,
 }
 
-/// Runs the shell with the arguments behind `shell`; the exit code.
+/// Runs the shell with the arguments that follow `shell` on the command line, and returns the exit code.
 pub fn run(args: &[String]) -> i32 {
     let (mut startup, complaint) = Startup::parse(args);
     startup.environment(|name| std::env::var(name).ok());
@@ -77,7 +76,8 @@ pub fn run(args: &[String]) -> i32 {
         voice.say(&Answer::Line("usage", text.trim_end_matches('\n').to_owned()));
         return 0;
     }
-    // Before the first thread: the Kerberos library is told its krb5.conf by the environment alone.
+    // This must happen before the first thread is started. The Kerberos library learns the path of its
+    // `krb5.conf` only from the environment, which cannot be changed safely once there are other threads.
     let servers = match startup.connection() {
         Ok(connection) => connection.connect_string(),
         Err(why) => {
@@ -105,8 +105,8 @@ pub fn run(args: &[String]) -> i32 {
     shell.exit
 }
 
-/// Takes a line apart as the shell would, and does nothing: the command's words without its
-/// flags, or what it would say.
+/// Parses a line as the shell would, without executing it. Returns the words of the command without its
+/// flags, or the error message that the shell would print. The fuzz tests use this.
 pub fn understand(line: &str) -> Result<Vec<String>, String> {
     let words = options::split_line(line);
     let name = words.first().map(String::as_str).unwrap_or_default();
@@ -114,22 +114,23 @@ pub fn understand(line: &str) -> Result<Vec<String>, String> {
     table::parse(command, &words).map(|(parsed, _)| parsed.args).map_err(|failure| failure.message)
 }
 
-/// Takes the arguments of `oxkeeper shell` apart and does nothing: the command in them, if
-/// there is one.
+/// Parses the arguments of `oxkeeper shell` without executing anything, and returns the command in them, if
+/// any. The fuzz tests use this.
 pub fn understand_arguments(args: &[String]) -> Option<Vec<String>> {
     Startup::parse(args).0.command
 }
 
 impl Shell {
     fn start(startup: Startup, host: String, voice: Voice) -> Result<Shell, Failure> {
-        // The one object that a program asks for should be the one that it gets.
+        // A program that runs a single command with `--json` expects only that command's output, so session
+        // state events are suppressed.
         let states = !(voice.json && startup.command.is_some());
         let watching = Watching::new(voice, states);
         let link = link_to(&startup, &host, &watching)?;
         Ok(Shell { startup, voice, watching, link, host, history: Vec::new(), count: 0, exit: 0 })
     }
 
-    /// Ends the session of the moment and starts one with `host`.
+    /// Closes the current session and opens a new one with `host`.
     fn connect(&mut self, host: &str) -> Result<(), Failure> {
         self.wait(self.zk().close());
         self.link = link_to(&self.startup, host, &self.watching)?;
@@ -137,17 +138,18 @@ impl Shell {
         Ok(())
     }
 
-    /// Lets a fresh session stand before the next prompt, if it does so at once.
+    /// Waits briefly for a new session to be established, so that the prompt shows `CONNECTED` if the server
+    /// responds quickly.
     fn settle(&self) {
         let _ = self.wait(self.zk().wait_connected(Duration::from_millis(SHELL_SETTLE_MS)));
     }
 
-    /// The session's handle.
+    /// Returns a client handle for the current session.
     fn zk(&self) -> Client {
         self.link.client().clone()
     }
 
-    /// Waits for an operation about `path`.
+    /// Waits for an operation, and turns its error into a message that refers to `path`.
     fn run<T>(
         &self,
         path: &str,
@@ -168,7 +170,7 @@ impl Shell {
         format!("[zk: {}({}) {}] ", self.host, self.link.state_name(), self.count)
     }
 
-    /// Carries out one line of an interactive session.
+    /// Executes one line of an interactive session and records it in the history.
     fn line(&mut self, line: &str) -> Next {
         let words = options::split_line(line);
         if words.is_empty() {
@@ -180,7 +182,7 @@ impl Shell {
         next
     }
 
-    /// Carries out one command and keeps its exit code.
+    /// Executes one command, prints its error if it fails, and records its exit code.
     fn process(&mut self, words: &[String]) -> Next {
         match self.dispatch(words) {
             Ok(Next::Go) => {
@@ -210,6 +212,7 @@ impl Shell {
             return Err(Failure { message, exit: NOT_FOUND, code: None });
         };
         let argument = words.get(1).map(String::as_str);
+        // The shell handles these commands itself. Unlike the others, they work without a live session.
         match name {
             "quit" => {
                 self.wait(self.zk().close());
@@ -242,6 +245,7 @@ impl Shell {
         Ok(Next::Go)
     }
 
+    /// Executes the history entry with the given number again.
     fn redo(&mut self, number: &str) -> Result<(), Failure> {
         let wrong = || Failure::usage("Command index out of range");
         let number: i64 =
@@ -252,6 +256,7 @@ impl Shell {
         if words.first().is_some_and(|w| w == "redo") {
             return Err(Failure::usage("No redoing redos"));
         }
+        // Record the repeated command in the history in place of the `redo` line.
         if let Some(own) = self.history.get_mut(self.count) {
             *own = line;
         }
@@ -278,6 +283,10 @@ impl Shell {
     }
 }
 
+/// Starts a session with `host`, and adds the identity from `--auth-file` if there is one.
+///
+/// The function waits for the session to be established only with `-waitforconnection` or when there is an
+/// identity to add.
 fn link_to(startup: &Startup, host: &str, watching: &Watching) -> Result<Link, Failure> {
     let wrong = |e: ClientError| Failure { message: e.to_string(), exit: BAD_INVOCATION, code: None };
     let config = startup.client(host).map_err(wrong)?;

@@ -1,59 +1,59 @@
-//! Flags of shell commands, read as Apache commons-cli reads them.
+//! Parses the flags of shell commands in the same way as Apache Commons CLI, which `zkCli.sh` uses.
 //!
 //! # Invariants
 //!
-//! * Texts of refusals are commons-cli's: people scrape them.
-//! * Parsing never depends on an earlier command.
+//! * The error messages are those of Commons CLI, because scripts match on them.
+//! * The result of parsing never depends on an earlier command.
 
 /// One flag of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Flag {
-    /// Name without its dash; several letters are one name.
+    /// The name without the leading dash. It may have several letters, as in `-file`.
     pub name: &'static str,
-    /// Does a value follow?
+    /// Whether the flag takes a value.
     pub value: bool,
-    /// What help says.
+    /// The description in the help text.
     pub help: &'static str,
 }
 
-/// Which flags a command takes.
+/// The flags that a command accepts.
 #[derive(Clone, Copy, Debug)]
 pub struct Flags {
-    /// The flags.
     pub list: &'static [Flag],
-    /// At most one of them may be given.
+    /// Whether the flags are mutually exclusive.
     pub exclusive: bool,
-    /// One of them must be given.
+    /// Whether one of the flags must be given.
     pub required: bool,
 }
 
-/// A command line, taken apart.
+/// A parsed command line.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Parsed {
-    /// Words that are no flags; the first is the command.
+    /// The words that are neither flags nor their values. The first is the name of the command.
     pub args: Vec<String>,
+    /// The flags that were given, in order, with their values.
     pub(super) values: Vec<(&'static str, Option<String>)>,
-    /// The flags that the command takes.
+    /// The flags that the command accepts.
     pub(super) takes: &'static [Flag],
 }
 
 impl Parsed {
-    /// The command's flags, as help lists them.
+    /// Returns the table of the command's flags for its help text.
     pub fn help(&self) -> String {
         help(Flags { list: self.takes, exclusive: false, required: false })
     }
 
-    /// Was the flag given?
+    /// Returns whether the flag was given.
     pub fn has(&self, name: &str) -> bool {
         self.values.iter().any(|(n, _)| *n == name)
     }
 
-    /// The flag's value, the first if it was given twice.
+    /// Returns the value of the flag. If the flag was given more than once, the first value is returned.
     pub fn value(&self, name: &str) -> Option<&str> {
         self.values.iter().find(|(n, _)| *n == name).and_then(|(_, v)| v.as_deref())
     }
 
-    /// The word at a position; the command is at 0.
+    /// Returns the positional argument at index `at`. Index 0 is the name of the command.
     pub fn arg(&self, at: usize) -> Option<&str> {
         self.args.get(at).map(String::as_str)
     }
@@ -62,11 +62,11 @@ impl Parsed {
 struct Parser {
     flags: Flags,
     parsed: Parsed,
-    /// The flag whose value is awaited.
+    /// The flag that is still waiting for its value.
     open: Option<&'static str>,
 }
 
-/// Takes a command's words apart; the error is the line to print.
+/// Parses the words of a command. The error is the message to print.
 pub fn parse(flags: Flags, words: &[String]) -> Result<Parsed, String> {
     let mut p = Parser { flags, parsed: Parsed { takes: flags.list, ..Parsed::default() }, open: None };
     let mut words = words.iter();
@@ -96,7 +96,8 @@ impl Parser {
         self.flags.list.iter().find(|f| f.name == name)
     }
 
-    /// Would the word be taken for a flag rather than for a value? Negative numbers are values.
+    /// Returns whether `word` is a flag and therefore cannot be the value of the preceding flag. Negative
+    /// numbers are values.
     fn is_flag(&self, word: &str) -> bool {
         let Some(rest) = word.strip_prefix('-').filter(|r| !r.is_empty()) else { return false };
         if word.parse::<f64>().is_ok() {
@@ -128,7 +129,7 @@ impl Parser {
         }
     }
 
-    /// `-sw` is `-s -w`, `-v5` is `-v 5`.
+    /// Parses flags that are combined in one word: `-sw` means `-s -w`, and `-v5` means `-v 5`.
     fn joined(&mut self, word: &str, letters: &str) -> Result<(), String> {
         for (at, letter) in letters.char_indices() {
             let after = at + letter.len_utf8();
@@ -144,6 +145,7 @@ impl Parser {
         Ok(())
     }
 
+    /// Records that `flag` was given. If it takes a value, it becomes the pending flag.
     fn open(&mut self, flag: &'static Flag) -> Result<(), String> {
         self.nothing_open()?;
         if self.flags.exclusive
@@ -160,6 +162,7 @@ impl Parser {
         Ok(())
     }
 
+    /// Assigns `value` to the pending flag.
     fn give(&mut self, value: &str) {
         self.open = None;
         if let Some((_, slot)) = self.parsed.values.last_mut() {
@@ -167,6 +170,7 @@ impl Parser {
         }
     }
 
+    /// Fails if a flag is still waiting for its value.
     fn nothing_open(&self) -> Result<(), String> {
         match self.open {
             None => Ok(()),
@@ -197,7 +201,7 @@ fn strip_quotes(word: &str) -> &str {
     }
 }
 
-/// The table of flags as commons-cli's help prints it, sorted, one flag a line.
+/// Formats the flags like the help of Commons CLI: sorted by name, one per line.
 pub fn help(flags: Flags) -> String {
     let mut list: Vec<&Flag> = flags.list.iter().collect();
     list.sort_by_key(|f| f.name.to_lowercase());
@@ -206,8 +210,8 @@ pub fn help(flags: Flags) -> String {
     list.iter().map(|f| format!("{:width$}   {}\n", name(f), f.help)).collect()
 }
 
-/// Splits a line into words: blanks part them, quotes of either kind hold them together.
-/// A quote that is not closed is left out, as in Java.
+/// Splits a line into words at whitespace. Single or double quotes at the start of a word group text that
+/// contains whitespace. As in `zkCli.sh`, a quote that is never closed is dropped.
 pub fn split_line(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = line;

@@ -1,8 +1,11 @@
-//! Commands about quotas, which live as znodes under `/zookeeper/quota`.
+//! The commands `listquota`, `setquota` and `delquota`.
+//!
+//! The quota of a path is stored under `/zookeeper/quota/<path>` in two znodes: `zookeeper_limits` holds the
+//! limits, and `zookeeper_stats` holds the current usage.
 //!
 //! # Invariants
 //!
-//! * A path with a quota has neither an ancestor nor a descendant with one.
+//! * Quotas do not nest. `setquota` refuses a path if one of its ancestors or descendants has a quota.
 
 use super::Shell;
 use super::answer::{Answer, Failure};
@@ -18,7 +21,8 @@ const ROOT: &str = "/zookeeper/quota";
 const LIMITS: &str = "zookeeper_limits";
 const STATS: &str = "zookeeper_stats";
 
-/// The text of a limits or stats znode (`StatsTrack`).
+/// The contents of a limits or stats znode, like ZooKeeper's `StatsTrack`. A value of -1 means that it is not
+/// set.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Track(BTreeMap<String, i64>);
 
@@ -43,7 +47,8 @@ impl Track {
         self.0.insert(key.to_owned(), value);
     }
 
-    /// `count=4,bytes=5=;byteHardLimit=10;countHardLimit=10`
+    /// Formats the values as ZooKeeper does, for example
+    /// `count=4,bytes=5=;byteHardLimit=10;countHardLimit=10`.
     fn text(&self) -> String {
         let mut text = format!("count={},bytes={}", self.get("count"), self.get("bytes"));
         let others: Vec<_> = self.0.iter().filter(|(k, _)| *k != "count" && *k != "bytes").collect();
@@ -57,11 +62,11 @@ impl Track {
     }
 }
 
-/// The flags and the fields they set.
+/// The flags of `setquota` and `delquota`, each with the field of the limits znode that it refers to.
 const FIELDS: [(&str, &str); 4] =
     [("n", "count"), ("b", "bytes"), ("N", "countHardLimit"), ("B", "byteHardLimit")];
 
-/// `listquota`.
+/// `listquota`: prints the limits and the current usage of a path.
 pub fn list(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     sh.say(Answer::Note(format!("absolute path is {ROOT}{path}/{LIMITS}")));
@@ -82,7 +87,7 @@ pub fn list(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `setquota`.
+/// `setquota`: sets one limit of a path, creating the quota znodes if necessary.
 pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     if path.starts_with(ROOT) {
@@ -107,6 +112,7 @@ pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
         sh.run(&limits_at, zk.create(&limits_at, Some(text.as_bytes()), &open, CreateMode::Persistent))?;
         let none = b"count=0,bytes=0";
         sh.run(&stats_at, zk.create(&stats_at, Some(none), &open, CreateMode::Persistent))?;
+        // The server computes the current usage when the stats znode is created, so read it back.
         let (stats, _) = sh.run(&stats_at, zk.get(&stats_at, false))?;
         warn(sh, &limits, &Track::parse(stats.as_deref()));
     } else {
@@ -120,7 +126,8 @@ pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The field and value that were asked for; `None` after saying what is wrong.
+/// Returns the field and the value given on the command line. If the value is invalid, prints the reason and
+/// returns `None`.
 fn wanted(sh: &mut Shell, p: &Parsed) -> Option<(&'static str, i64)> {
     let (name, field) = FIELDS.into_iter().find(|(name, _)| p.has(name))?;
     let text = p.value(name).unwrap_or_default();
@@ -136,6 +143,7 @@ fn wanted(sh: &mut Shell, p: &Parsed) -> Option<(&'static str, i64)> {
     None
 }
 
+/// Prints a warning for each kind of limit that is lower than the current usage.
 fn warn(sh: &mut Shell, limits: &Track, stats: &Track) {
     for (what, soft, hard) in [("count", "count", "countHardLimit"), ("bytes", "bytes", "byteHardLimit")] {
         let used = stats.get(what);
@@ -148,7 +156,8 @@ fn warn(sh: &mut Shell, limits: &Track, stats: &Track) {
     }
 }
 
-/// Does a quota exist at this place of the quota tree?
+/// Returns whether the znode `at` in the quota tree has a limits child, or `None` if that znode does not
+/// exist.
 fn has_limits(sh: &Shell, at: &str) -> Result<Option<bool>, Failure> {
     let zk = sh.zk();
     match sh.run(at, zk.children(at, false)) {
@@ -190,6 +199,7 @@ fn no_quota_above(sh: &Shell, path: &str) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Creates the znode that mirrors `path` in the quota tree, and any missing ancestors.
 fn make_parents(sh: &Shell, path: &str) -> Result<(), Failure> {
     let zk = sh.zk();
     let mut at = ROOT.to_owned();
@@ -206,7 +216,7 @@ fn make_parents(sh: &Shell, path: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `delquota`.
+/// `delquota`: removes the limit selected by a flag, or the entire quota if no flag is given.
 pub fn delete(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     match remove(sh, p, path) {
@@ -240,7 +250,7 @@ fn remove(sh: &mut Shell, p: &Parsed, path: &str) -> Result<(), Failure> {
     trim(sh, &own)
 }
 
-/// Removes the places of the quota tree that nothing needs any more, upwards.
+/// Deletes the znode `own` from the quota tree, and then each ancestor that has become empty.
 fn trim(sh: &Shell, own: &str) -> Result<(), Failure> {
     let zk = sh.zk();
     let mut at = own.to_owned();

@@ -1,8 +1,6 @@
-//! Commands that read.
+//! Shell commands that read from the ensemble.
 //!
-//! # Invariants
-//!
-//! * Lists of children are sorted, as zkCli.sh sorts them.
+//! Lists of children are sorted in the same order as in `zkCli.sh`.
 
 use super::Shell;
 use super::answer::{Answer, Failure, Format};
@@ -11,7 +9,7 @@ use super::walk::sort;
 use crate::client::ClientError;
 use crate::error::Code;
 
-/// `ls`: children of a znode, or all paths below it.
+/// `ls`: lists the children of a znode or, with `-R`, all paths in its subtree.
 pub fn ls(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     if p.has("?") {
         sh.say(Answer::Line("usage", format!("usage: ls [options] path\n{}", p.help().trim_end())));
@@ -33,7 +31,7 @@ pub fn ls(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `get`: data.
+/// `get`: prints the data of a znode.
 pub fn get(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
@@ -47,7 +45,7 @@ pub fn get(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `stat`: a znode's stat.
+/// `stat`: prints the stat of a znode.
 pub fn stat(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
@@ -60,7 +58,7 @@ pub fn stat(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     }
 }
 
-/// `getAcl`: a znode's ACL.
+/// `getAcl`: prints the ACL of a znode.
 pub fn get_acl(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
@@ -69,7 +67,7 @@ pub fn get_acl(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `getAllChildrenNumber`: how many descendants.
+/// `getAllChildrenNumber`: prints the number of descendants of a znode.
 pub fn all_children_number(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
@@ -78,7 +76,7 @@ pub fn all_children_number(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `getEphemerals`: this session's ephemeral znodes.
+/// `getEphemerals`: lists the ephemeral znodes of this session.
 pub fn ephemerals(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let prefix = p.arg(1).unwrap_or("/");
     let zk = sh.zk();
@@ -87,7 +85,7 @@ pub fn ephemerals(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `sync`: catch up with the leader.
+/// `sync`: waits until the connected server has caught up with the leader.
 pub fn sync(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
@@ -102,7 +100,7 @@ pub fn sync(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `config`: the ensemble's configuration.
+/// `config`: prints the configuration of the ensemble.
 pub fn config(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let zk = sh.zk();
     let (data, stat) = sh.run("/zookeeper/config", zk.config(p.has("w")))?;
@@ -115,7 +113,8 @@ pub fn config(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The version and the client addresses of a configuration: `100000000 a:2181,b:2181`.
+/// Extracts the version and the client addresses from a configuration, for `config -c`. An example result is
+/// `100000000 a:2181,b:2181`.
 fn client_string(config: &str) -> String {
     let mut version = "";
     let mut servers = Vec::new();

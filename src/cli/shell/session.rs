@@ -1,9 +1,4 @@
-//! Commands about the session and the ensemble.
-//!
-//! # Invariants
-//!
-//! * An identity is sent without waiting for the verdict, as zkCli.sh does: a wrong one
-//!   ends the session, which the next command tells.
+//! Shell commands that concern the session or the ensemble as a whole.
 
 use super::Shell;
 use super::answer::{Answer, Failure};
@@ -11,7 +6,10 @@ use super::options::Parsed;
 use crate::config::properties::parse_properties;
 use crate::types::version::FULL_VERSION;
 
-/// `addauth`.
+/// `addauth`: adds an identity to the session.
+///
+/// Like `zkCli.sh`, the command does not wait for the server's reply. If the server rejects the identity, the
+/// session ends, and the next command reports that.
 pub fn add_auth(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let scheme = p.arg(1).unwrap_or_default();
     let auth = p.arg(2).unwrap_or_default();
@@ -19,20 +17,20 @@ pub fn add_auth(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     sh.run("", zk.offer_auth(scheme, auth.as_bytes())).map(drop)
 }
 
-/// `close`.
+/// `close`: closes the session without leaving the shell.
 pub fn close(sh: &mut Shell, _: &Parsed) -> Result<(), Failure> {
     let zk = sh.zk();
     sh.wait(zk.close());
     Ok(())
 }
 
-/// `version`.
+/// `version`: prints the version of the shell.
 pub fn version(sh: &mut Shell, _: &Parsed) -> Result<(), Failure> {
     sh.say(Answer::Line("version", format!("ZooKeeper CLI version: {FULL_VERSION}")));
     Ok(())
 }
 
-/// `whoami`.
+/// `whoami`: lists the identities of the session.
 pub fn who_am_i(sh: &mut Shell, _: &Parsed) -> Result<(), Failure> {
     let zk = sh.zk();
     let identities = sh.run("", zk.who_am_i())?;
@@ -40,7 +38,8 @@ pub fn who_am_i(sh: &mut Shell, _: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `reconfig`.
+/// `reconfig`: changes the membership of the ensemble, either incrementally (`-add`, `-remove`) or by
+/// replacing the whole list (`-file`, `-members`).
 pub fn reconfig(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let whole = p.has("file") || p.has("members");
     let steps = p.has("add") || p.has("remove");
@@ -80,7 +79,7 @@ pub fn reconfig(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The membership lines of a dynamic configuration file.
+/// Reads a dynamic configuration file and returns its `server`, `group` and `weight` lines.
 fn read_members(file: &str) -> Result<String, Failure> {
     let wrong = |why: String| Failure::usage(format!("Error processing {file}: {why}"));
     let bytes = std::fs::read(file).map_err(|e| wrong(e.to_string()))?;
@@ -95,7 +94,7 @@ fn read_members(file: &str) -> Result<String, Failure> {
         }
     }
     if lines.is_empty() {
-        return Err(wrong("it names no server".into()));
+        return Err(wrong("the file does not list any servers".into()));
     }
     Ok(lines.join("\n"))
 }

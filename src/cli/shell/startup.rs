@@ -1,8 +1,7 @@
-//! The shell's own command line and client settings.
+//! The command line of `oxkeeper shell`, and the client settings derived from it.
 //!
-//! # Invariants
-//!
-//! * Flags are those of `ZooKeeperMain`; unknown ones are passed over, as there.
+//! The shell accepts the options of `ZooKeeperMain` in addition to Oxkeeper's connection options. Like
+//! `ZooKeeperMain`, it ignores unknown options.
 
 use crate::cli::connection::{Connection, TlsArgs};
 use crate::client::{ClientConfig, ClientError, LoginOptions};
@@ -12,78 +11,81 @@ use crate::config::properties::parse_properties;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// What `--help` says in front of the commands.
+/// The part of `--help` that precedes the list of commands.
 pub const USAGE: &str = "\
 Read and change znodes with the commands of zkCli.sh
 
 Usage: oxkeeper shell [OPTIONS] [COMMAND [ARGUMENTS]]
 
-Without a command it is interactive: Tab completes commands and paths, `help create` explains one.
+Without a command, the shell is interactive. Tab completes commands and paths, and `help COMMAND` shows
+the usage of a command.
 
 Options:
   -timeout MS                     Session timeout [default: 30000]
-  -waitforconnection              Exit if no server accepts the session
-  -r                              Accept a read-only server
+  -waitforconnection              Wait for the session to be established, and exit if that fails
+  -r                              Allow connecting to a read-only server
   --json                          Print one JSON object per line
 
 Connection options:
   --config ZOO_CFG                Take addresses, TLS and Kerberos settings from this zoo.cfg
   --server, -server HOST:PORT     Servers, separated by commas, with an optional /CHROOT
-                                  [default: those of --config, or localhost:2181]
-  --tls, --no-tls                 Use TLS, or do not, whatever --config says
-  --tls-ca FILE                   Trust the authorities in this file; implies --tls
-  --tls-cert FILE                 Present the certificate and key in this file; implies --tls
-  --tls-password-file FILE        File with the password of --tls-ca and --tls-cert
-  --kerberos, --ccache CACHE      Authenticate with the tickets of kinit, or of this cache
+                                  [default: the servers in --config, or localhost:2181]
+  --tls, --no-tls                 Enable or disable TLS, overriding --config
+  --tls-ca FILE                   Trust the certificate authorities in this file; implies --tls
+  --tls-cert FILE                 Use the client certificate and key in this file; implies --tls
+  --tls-password-file FILE        Read the password for --tls-ca and --tls-cert from this file
+  --kerberos, --ccache CACHE      Authenticate with the tickets from kinit, or from this cache
   --keytab FILE --principal NAME  Authenticate with this keytab
   --server-principal NAME         The servers' principal [default: zookeeper/<host>]
   --user NAME --password-file FILE
                                   Authenticate with DIGEST-MD5
-  --auth-file FILE                File with an identity for addauth, such as digest:user:password
-  -client-configuration FILE      Read the properties of a Java client
-  -DNAME=VALUE                    Set a property of Java's client
+  --auth-file FILE                Read an identity for addauth (digest:user:password) from this file
+  -client-configuration FILE      Read ZooKeeper Java client properties from this file
+  -DNAME=VALUE                    Set a system property of the ZooKeeper Java client
 
 Commands:
 ";
 
-/// What `--help` says after the commands.
+/// The part of `--help` that follows the list of commands.
 pub const EXAMPLES: &str = "\
 Examples:
   oxkeeper shell --config /etc/oxkeeper/zoo.cfg ls /
   oxkeeper shell --server zk1:2281 --tls-ca ca.pem --kerberos";
 
-/// What `oxkeeper shell` was started with.
+/// The parsed command line of `oxkeeper shell`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Startup {
     /// `-server`: the connect string.
     pub server: Option<String>,
-    /// `--config`: a member's zoo.cfg.
+    /// `--config`: the path of a member's `zoo.cfg`.
     pub config: Option<String>,
-    /// `--tls` and the options for its files.
+    /// `--tls` and the options that name TLS files.
     pub tls: TlsArgs,
-    /// `--auth-file`: an identity for `addauth`.
+    /// `--auth-file`: a file with an identity for `addauth`.
     pub auth_file: Option<String>,
-    /// `-timeout`: the session's, ms.
+    /// `-timeout`: the session timeout in milliseconds, not yet validated.
     pub timeout: String,
-    /// `-r`: a read-only server will do.
+    /// `-r`: whether a read-only server is acceptable.
     pub read_only: bool,
-    /// `-waitforconnection`: do nothing before the session stands.
+    /// `-waitforconnection`: whether to wait until the session is established before running any command.
     pub wait: bool,
-    /// `-client-configuration`: a file of properties.
+    /// `-client-configuration`: a file with Java client properties.
     pub client_configuration: Option<String>,
-    /// `--keytab`, `--ccache`, `-D...` and the like: the login.
+    /// `--keytab`, `--ccache`, `-D...` and the other authentication options.
     pub login: LoginOptions,
-    /// `--json`: answers as JSON.
+    /// `--json`: whether to print results as JSON.
     pub json: bool,
     /// `-h`, `-help`, `--help`.
     pub help: bool,
-    /// The command to run; none: interactive.
+    /// The command to run, or `None` for an interactive shell.
     pub command: Option<Vec<String>>,
 }
 
 impl Startup {
-    /// Reads the arguments behind `shell`, and the complaint about a flag without its
-    /// value (ZooKeeper prints it and goes on with what it has).
+    /// Parses the arguments that follow `shell`.
+    ///
+    /// If an option is missing its value, an error message is returned along with the options parsed so far.
+    /// Like `zkCli.sh`, the caller prints the message and continues.
     pub fn parse(args: &[String]) -> (Startup, Option<String>) {
         let mut s = Startup {
             server: None,
@@ -128,6 +130,7 @@ impl Startup {
                 }
                 "-h" | "-help" | "--help" => s.help = true,
                 flag if flag.starts_with('-') => {}
+                // The first word that is not an option starts the command, which takes all remaining words.
                 _ => {
                     s.command = Some(std::iter::once(arg).chain(rest.by_ref()).cloned().collect());
                 }
@@ -139,10 +142,13 @@ impl Startup {
         (s, None)
     }
 
-    /// Takes the properties of the variables into account with which zkCli.sh's users hand them over; what
-    /// stands on the command line wins, then `JVMFLAGS`.
+    /// Adds the `-D` properties from `JVMFLAGS` and `CLIENT_JVMFLAGS`, the environment variables through
+    /// which users pass properties to `zkCli.sh`.
+    ///
+    /// The command line takes precedence over `JVMFLAGS`, which takes precedence over `CLIENT_JVMFLAGS`.
     pub fn environment(&mut self, variable: impl Fn(&str) -> Option<String>) {
         for name in ["JVMFLAGS", "CLIENT_JVMFLAGS"] {
+            // The first value inserted is kept, so iterate in reverse to let the last flag in a variable win.
             for flag in parse_flags(&variable(name).unwrap_or_default()).into_iter().rev() {
                 if let Flag::Property { name, value } = flag {
                     self.login.properties.entry(name).or_insert_with(|| Secret::new(value));
@@ -151,7 +157,8 @@ impl Startup {
         }
     }
 
-    /// The connection that the options describe. The first call must precede the first thread.
+    /// Returns the connection settings that the options describe. The first call must happen before any
+    /// thread is started, because it may set an environment variable for the Kerberos library.
     pub fn connection(&self) -> Result<Connection, ClientError> {
         let mut login = self.login.clone();
         login.properties.extend(self.client_file()?.properties);
@@ -164,12 +171,12 @@ impl Startup {
         self.client_configuration.as_deref().map_or_else(|| Ok(ClientFile::default()), read_client_file)
     }
 
-    /// The client's settings for a connect string.
+    /// Builds the client configuration for the connect string `server`.
     pub fn client(&self, server: &str) -> Result<ClientConfig, ClientError> {
         let ms = self.timeout.parse::<u64>().ok().filter(|ms| *ms > 0 && *ms <= i32::MAX as u64).ok_or_else(
             || {
                 ClientError::Config(format!(
-                    "-timeout {:?} is no number of milliseconds above 0",
+                    "-timeout must be a number of milliseconds from 1 to 2147483647, but is {:?}",
                     self.timeout
                 ))
             },
@@ -181,7 +188,7 @@ impl Startup {
     }
 }
 
-/// The contents of `-client-configuration`.
+/// The contents of the `-client-configuration` file.
 #[derive(Default)]
 struct ClientFile {
     max_buffer: Option<usize>,
@@ -191,8 +198,8 @@ struct ClientFile {
 fn read_client_file(file: &str) -> Result<ClientFile, ClientError> {
     let mut contents = ClientFile::default();
     let refuse = |why: String| ClientError::Config(format!("client configuration {file}: {why}"));
-    let bytes = std::fs::read(file).map_err(|e| refuse(format!("cannot be read, {e}")))?;
-    let entries = parse_properties(&bytes).map_err(|e| refuse(format!("is no properties file, {e:?}")))?;
+    let bytes = std::fs::read(file).map_err(|e| refuse(format!("cannot read the file: {e}")))?;
+    let entries = parse_properties(&bytes).map_err(|e| refuse(format!("not a valid properties file: {e:?}")))?;
     for entry in entries {
         let line = entry.line;
         match entry.key.as_str() {
@@ -207,7 +214,7 @@ fn read_client_file(file: &str) -> Result<ClientFile, ClientError> {
     Ok(contents)
 }
 
-/// Decimal or, behind 0x, hexadecimal.
+/// Parses a positive number that fits into an `i32`, in decimal or, with the prefix `0x`, in hexadecimal.
 fn number(text: &str) -> Option<usize> {
     let value = match text.strip_prefix("0x") {
         Some(hex) => i64::from_str_radix(hex, 16),
@@ -262,11 +269,11 @@ mod tests {
         let values = ["x", "y", "z", "w"].map(|name| s.login.property(name));
         assert_eq!(values, [Some("1"), Some("line"), Some("jvm"), Some("client")]);
         assert!(s.login.kerberos && s.login.keytab.is_some() && s.login.server_principal.is_some());
-        assert!(s.client("a").is_err(), "two ways to log in");
+        assert!(s.client("a").is_err(), "two authentication methods must be rejected");
         assert!(parse("ls /").0.client("a").unwrap().sasl.is_none());
         assert!(parse("--ccache FILE:/cc ls /").0.client("a").unwrap().sasl.is_some());
         let line = format!("-Dzookeeper.sasl.clientconfig=X -client-configuration {} ls /", file.display());
-        assert!(parse(&line).0.client("a").is_err(), "a section without a file");
+        assert!(parse(&line).0.client("a").is_err(), "a JAAS section without a JAAS file must be rejected");
         assert_eq!(parse("--keytab").1.as_deref(), Some("Error: no argument found for option --keytab"));
     }
 

@@ -1,38 +1,37 @@
-//! The commands: names, usages, flags, and what runs them.
+//! The table of shell commands, with their names, usage texts, flags and handlers.
 //!
-//! # Invariants
-//!
-//! * Names, usages and flags are those of ZooKeeper 3.9.5's `CommandFactory`.
+//! The names, usage texts and flags are those of the commands in ZooKeeper 3.9.5's `CommandFactory`.
 
 use super::Shell;
 use super::answer::Failure;
 use super::options::{Flag, Flags, Parsed};
 use super::{quota, reads, session, watching, writes};
 
-/// What carries a command out.
+/// The function that executes a command.
 pub type Run = fn(&mut Shell, &Parsed) -> Result<(), Failure>;
 
-/// One command.
+/// The definition of a shell command.
 #[derive(Clone, Copy)]
 pub struct Command {
     pub name: &'static str,
-    /// Its arguments in the usage text.
+    /// The arguments as shown in the usage text.
     pub usage: &'static str,
     pub flags: Flags,
-    /// Does its usage list the flags?
+    /// Whether the usage text includes the table of flags.
     pub lists_flags: bool,
-    /// Words it needs, itself included.
+    /// The minimum number of words, including the command name and excluding flags.
     pub words: usize,
-    /// Words it takes, itself included.
+    /// The maximum number of words, including the command name and excluding flags.
     pub most: usize,
-    /// An outdated third word meant `-w`.
+    /// Whether the command accepts the deprecated form `<command> path watch`, in which a third word means
+    /// `-w`.
     pub old_watch: bool,
-    /// What carries it out; `None`: the shell itself.
+    /// The handler, or `None` for a command that the shell executes itself.
     pub run: Option<Run>,
 }
 
 impl Command {
-    /// The text of a usage error.
+    /// Returns the usage text, which is printed when the arguments are wrong.
     pub fn usage_text(&self) -> String {
         let line = format!("{} {}", self.name, self.usage);
         if self.lists_flags { format!("{line}\n{}", super::options::help(self.flags)) } else { line }
@@ -51,6 +50,7 @@ const fn flags(list: &'static [Flag]) -> Flags {
     Flags { list, exclusive: false, required: false }
 }
 
+/// Default values for the entries of `COMMANDS`.
 const PLAIN: Command = Command {
     name: "",
     usage: "",
@@ -62,7 +62,7 @@ const PLAIN: Command = Command {
     run: None,
 };
 
-/// Every command in alphabetical order.
+/// All commands, sorted by name.
 pub const COMMANDS: &[Command] = &[
     Command {
         name: "addWatch",
@@ -257,15 +257,15 @@ pub const COMMANDS: &[Command] = &[
     Command { name: "whoami", run: Some(session::who_am_i), ..PLAIN },
 ];
 
-/// The command of that name.
+/// Looks up a command by name.
 pub fn find(name: &str) -> Option<&'static Command> {
     COMMANDS.iter().find(|c| c.name == name)
 }
 
-/// Takes a command's words apart and checks their number, as each command's `parse` does.
-/// The second value is a note to print.
+/// Parses the words of a command and checks their number, like the `parse` methods of ZooKeeper's command
+/// classes. Also returns a deprecation warning to print, if there is one.
 pub fn parse(command: &Command, words: &[String]) -> Result<(Parsed, Option<String>), Failure> {
-    // Whatever close and whoami are given, they ignore.
+    // `close` and `whoami` ignore all arguments, including unknown flags.
     if matches!(command.name, "close" | "whoami") {
         return Ok((Parsed { args: words.to_vec(), ..Parsed::default() }, None));
     }
@@ -297,12 +297,13 @@ pub fn parse(command: &Command, words: &[String]) -> Result<(Parsed, Option<Stri
     Ok((parsed, note))
 }
 
-/// The help that an unknown command gets.
+/// Returns the help text that is printed for an unknown command.
 pub fn overview() -> String {
     format!("ZooKeeper -server host:port -client-configuration properties-file cmd args\n{}", usages())
 }
 
-/// What `help` answers, which zkCli.sh does not know: all commands, or the usage of one.
+/// Returns the output of `help` (all commands) or `help <command>` (the usage of one), or `None` if `words`
+/// is neither. `zkCli.sh` has no such command.
 pub fn help(words: &[String]) -> Option<String> {
     let text = match words {
         [help] if help == "help" => usages(),
@@ -312,7 +313,7 @@ pub fn help(words: &[String]) -> Option<String> {
     Some(text.trim_end_matches('\n').to_owned())
 }
 
-/// The commands with their arguments, one a line.
+/// Lists all commands with their arguments, one per line.
 pub fn usages() -> String {
     COMMANDS.iter().map(|c| format!("\t{} {}\n", c.name, c.usage)).collect()
 }

@@ -1,15 +1,13 @@
-//! Walks over subtrees, for the recursive commands.
-//!
-//! # Invariants
-//!
-//! * A znode that vanishes under way is passed over; the root must exist.
+//! Subtree traversals for the recursive shell commands.
 
 use super::Shell;
 use super::answer::Failure;
 use crate::error::Code;
 
-/// Visits `root`, then, level by level within each branch, everything below it: all
-/// children of a znode before the grandchildren of the first, as `ZKUtil.visitSubTreeDFS`.
+/// Visits `root` and all its descendants in the order of `ZKUtil.visitSubTreeDFS`: first all children of a
+/// znode, then the descendants of each child in turn.
+///
+/// The root must exist. If a descendant is deleted during the traversal, its subtree is skipped.
 pub fn depth_first(
     sh: &mut Shell,
     root: &str,
@@ -17,6 +15,7 @@ pub fn depth_first(
     mut visit: impl FnMut(&mut Shell, &str) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let zk = sh.zk();
+    // This read fails if the root does not exist, and sets a data watch on it if `watch` is true.
     sh.run(root, zk.get(root, watch))?;
     visit(sh, root)?;
     let mut stack = vec![root.to_owned()];
@@ -36,7 +35,7 @@ pub fn depth_first(
     Ok(())
 }
 
-/// `root` and everything below it, parents before children.
+/// Returns the paths of `root` and all its descendants, with parents before their children.
 pub fn breadth_first(sh: &Shell, root: &str) -> Result<Vec<String>, Failure> {
     let zk = sh.zk();
     let mut tree = vec![root.to_owned()];
@@ -49,12 +48,12 @@ pub fn breadth_first(sh: &Shell, root: &str) -> Result<Vec<String>, Failure> {
     Ok(tree)
 }
 
-/// The path of a child.
+/// Returns the path of the child `name` of `parent`.
 pub fn child(parent: &str, name: &str) -> String {
     if parent == "/" { format!("/{name}") } else { format!("{parent}/{name}") }
 }
 
-/// Java's order of strings: by UTF-16 units.
+/// Sorts names as Java sorts strings, by UTF-16 code units.
 pub fn sort(names: &mut [String]) {
     names.sort_unstable_by(|a, b| a.encode_utf16().cmp(b.encode_utf16()));
 }

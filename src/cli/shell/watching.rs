@@ -1,15 +1,13 @@
-//! Commands about watches.
+//! Shell commands that add and remove watches.
 //!
-//! # Invariants
-//!
-//! * A watch that is set or removed here is the session's only one of its kind and path.
+//! All events of a session go to the same printer, so a watch is identified by its path and type alone.
 
 use super::Shell;
 use super::answer::Failure;
 use super::options::Parsed;
 use crate::proto::{AddWatchMode, WatcherType};
 
-/// `addWatch`.
+/// `addWatch`: adds a persistent watch, which is recursive by default.
 pub fn add_watch(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let mode = match p.value("m").map(str::to_uppercase).as_deref() {
         None | Some("PERSISTENT_RECURSIVE") => AddWatchMode::PersistentRecursive,
@@ -21,7 +19,7 @@ pub fn add_watch(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     sh.run(path, zk.add_watch(path, mode))
 }
 
-/// `removewatches`.
+/// `removewatches`: removes the watches of one type, or of all types, from a path.
 pub fn remove_watches(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let kind = match () {
         () if p.has("c") => WatcherType::Children,

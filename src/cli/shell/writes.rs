@@ -1,8 +1,7 @@
-//! Commands that write.
+//! Shell commands that modify znodes.
 //!
-//! # Invariants
-//!
-//! * Nothing is sent for a command line that Java's shell refuses by itself.
+//! If `zkCli.sh` rejects a command line without contacting the server, these commands do not send a request
+//! for it either.
 
 use super::Shell;
 use super::acl;
@@ -14,7 +13,7 @@ use crate::types::mode::MAX_TTL;
 use crate::types::{Acl, CreateMode};
 use base64::Engine as _;
 
-/// `create`.
+/// `create`: creates a znode and prints its path.
 pub fn create(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let how = create_as(p)?;
     let path = p.arg(1).unwrap_or_default();
@@ -23,6 +22,8 @@ pub fn create(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
         Some(text) => parse_acl(sh, text),
         None => vec![Acl::open()],
     };
+    // The server appends a number to a sequential path, so such a path may end with a slash. Validate it with
+    // a digit appended.
     let probe = if how.mode.is_sequential() { format!("{path}1") } else { path.to_owned() };
     if let Some(problem) = super::messages::bad_path(&probe) {
         return Err(Failure::usage(problem));
@@ -55,6 +56,7 @@ pub fn create(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     }
 }
 
+/// Derives the create mode and the TTL from the flags, rejecting combinations that are not allowed.
 fn create_as(p: &Parsed) -> Result<CreateAs, Failure> {
     let (e, s, c, t) = (p.has("e"), p.has("s"), p.has("c"), p.has("t"));
     if c && (e || s) {
@@ -87,7 +89,7 @@ fn create_as(p: &Parsed) -> Result<CreateAs, Failure> {
     Ok(CreateAs { mode, ttl })
 }
 
-/// An ACL list; what is wrong in it is said and left out.
+/// Parses an ACL. Invalid parts are reported and skipped.
 fn parse_acl(sh: &mut Shell, text: &str) -> Vec<Acl> {
     let (list, complaints) = acl::parse(text);
     for complaint in complaints {
@@ -96,7 +98,7 @@ fn parse_acl(sh: &mut Shell, text: &str) -> Vec<Acl> {
     list
 }
 
-/// The value of `-v`, -1 without it.
+/// Returns the expected version given with `-v`, or -1 (any version) if the flag is absent.
 fn version(p: &Parsed) -> Result<i32, Failure> {
     match p.value("v") {
         Some(text) => text.parse().map_err(|_| Failure::usage(format!("For input string: \"{text}\""))),
@@ -104,7 +106,7 @@ fn version(p: &Parsed) -> Result<i32, Failure> {
     }
 }
 
-/// `delete`.
+/// `delete`: deletes a znode that has no children.
 pub fn delete(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     let version = version(p)?;
@@ -112,7 +114,7 @@ pub fn delete(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     sh.run(path, zk.delete(path, version))
 }
 
-/// `deleteall`: a subtree, in batches of transactions.
+/// `deleteall`: deletes a subtree, using one multi for each batch of znodes.
 pub fn delete_all(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let batch: i64 = match p.value("b") {
         Some(text) => text
@@ -123,8 +125,10 @@ pub fn delete_all(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     };
     let path = p.arg(1).unwrap_or_default();
     let mut tree = super::walk::breadth_first(sh, path)?;
+    // Children must be deleted before their parents.
     tree.reverse();
     let zk = sh.zk();
+    // A batch size of zero or less means that each znode is deleted with a request of its own.
     let Some(size) = usize::try_from(batch).ok().filter(|n| *n > 0) else {
         for path in &tree {
             sh.run(path, zk.delete(path, -1))?;
@@ -141,7 +145,7 @@ pub fn delete_all(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `set`.
+/// `set`: replaces the data of a znode.
 pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     let text = p.arg(2).unwrap_or_default();
@@ -161,7 +165,7 @@ pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `setAcl`.
+/// `setAcl`: replaces the ACL of a znode or, with `-R`, of every znode in its subtree.
 pub fn set_acl(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let path = p.arg(1).unwrap_or_default();
     let acl = parse_acl(sh, p.arg(2).unwrap_or_default());
@@ -169,6 +173,7 @@ pub fn set_acl(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let zk = sh.zk();
     if p.has("R") {
         return super::walk::depth_first(sh, path, false, |sh, path| {
+            // A failure on one znode is reported, but does not stop the traversal.
             if let Err(e) = sh.wait(zk.set_acl(path, &acl, version)) {
                 sh.say(Answer::Line("failed", super::messages::keeper_error(e.code(), path)));
             }

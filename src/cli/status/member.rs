@@ -1,10 +1,10 @@
-//! `oxkeeper status` for one server: what `zkServer.sh status` prints.
+//! `oxkeeper status` for a single server, compatible with `zkServer.sh status`.
 //!
 //! # Invariants
 //!
-//! * Lines, their streams and the exit codes (0 serving, 1 not) are the script's: monitoring
-//!   scrapes them.
-//! * Nothing is created or changed.
+//! * The output lines, the streams they go to, and the exit code (0 if the server is serving, 1 if not) match
+//!   the script, because monitoring tools parse them.
+//! * The command does not create or change anything.
 
 use crate::cli::connection::probe::Prober;
 use crate::cli::connection::{Connection, ConnectionArgs, Transport, read_settings};
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Where a server listens for clients.
+/// The address at which a server listens for clients.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Target {
     address: String,
@@ -23,7 +23,8 @@ struct Target {
     tls: bool,
 }
 
-/// Asks the server of `--server`, or else the one at the client port of `config`; returns the exit code.
+/// Queries the server given by `--server`, or otherwise the one at the client port in `config`. Returns the
+/// exit code.
 pub fn run(config: Option<&Path>, args: &ConnectionArgs, properties: &[String], timeout: Duration) -> i32 {
     let mode = match config.filter(|_| args.server.is_none()) {
         Some(config) => {
@@ -34,7 +35,7 @@ pub fn run(config: Option<&Path>, args: &ConnectionArgs, properties: &[String], 
             let servers = connection.named_servers().map_err(|error| error.to_string())?;
             match servers.as_slice() {
                 [server] => mode(&connection, connection.transport(&servers), server, timeout),
-                _ => Err("name one server, or add --ensemble".to_owned()),
+                _ => Err("pass a single server to --server, or add --ensemble".to_owned()),
             }
         }),
     };
@@ -51,7 +52,8 @@ pub fn run(config: Option<&Path>, args: &ConnectionArgs, properties: &[String], 
     }
 }
 
-/// Prints the script's lines about the configuration. Returns its client port and its keys.
+/// Prints the lines that `zkServer.sh` prints about the configuration. Returns the client endpoint and the
+/// keys of the file, or `None` if no client port was found.
 fn announce(config: &Path) -> Option<(Target, BTreeMap<String, String>)> {
     match std::env::var("JMXDISABLE") {
         Ok(v) if !v.is_empty() && v != "false" => eprintln!("JMX disabled by user request"),
@@ -67,7 +69,8 @@ fn announce(config: &Path) -> Option<(Target, BTreeMap<String, String>)> {
     Some((target, keys))
 }
 
-/// `$ZOOCFGDIR/zoo.cfg` (`$ZOOCFG` names another file), or the first of [`CONFIG_DIRS`] that has it.
+/// Returns the default configuration file: `zoo.cfg` in `$ZOOCFGDIR` if that is set, and otherwise in the
+/// first of `CONFIG_DIRS` that contains it. `$ZOOCFG` overrides the file name.
 pub fn default_config() -> PathBuf {
     let name = std::env::var_os("ZOOCFG").filter(|n| !n.is_empty()).unwrap_or_else(|| "zoo.cfg".into());
     if let Some(dir) = std::env::var_os("ZOOCFGDIR").filter(|d| !d.is_empty()) {
@@ -76,18 +79,19 @@ pub fn default_config() -> PathBuf {
     first_with(&CONFIG_DIRS, &name)
 }
 
-/// The sample beside us, then the order of the start scripts.
+/// The directories to search for the configuration: `conf` in the working directory, which holds the sample,
+/// and then the directories that the start scripts search, in the same order.
 const CONFIG_DIRS: [&str; 3] = ["conf", "/etc/oxkeeper", "/etc/zookeeper/conf"];
 
-/// The file in the first directory that has it, else in the last one.
+/// Returns the path of `name` in the first directory that contains it, or in the last directory if none does.
 fn first_with(dirs: &[&str], name: &std::ffi::OsStr) -> PathBuf {
     let files = dirs.iter().map(|dir| Path::new(dir).join(name));
     files.reduce(|found, next| if found.exists() { found } else { next }).unwrap_or_default()
 }
 
-/// The keys of a properties file; none, and a line on standard error, if it cannot be read.
+/// Reads a properties file. If that fails, prints the reason on standard error and returns an empty map.
 fn read(path: &Path) -> BTreeMap<String, String> {
-    let complain = |why: String| eprintln!("{}: {why}; name a readable zoo.cfg", path.display());
+    let complain = |why: String| eprintln!("{}: {why}; pass a readable zoo.cfg with --config", path.display());
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
         Err(e) => {
@@ -104,7 +108,8 @@ fn read(path: &Path) -> BTreeMap<String, String> {
     }
 }
 
-/// The client port: of the configuration, of this server's line, or the secure one.
+/// Finds the client endpoint in the same order as `zkServer.sh`: `clientPort`, then this server's
+/// `server.<myid>` line, then `secureClientPort`. The script's progress messages are passed to `say`.
 fn find(
     config: &BTreeMap<String, String>,
     read: &dyn Fn(&Path) -> BTreeMap<String, String>,
@@ -127,7 +132,8 @@ fn find(
     None
 }
 
-/// `server.<myid>=...;[address:]port`, in this file or in the dynamic one.
+/// Returns the client endpoint from the line `server.<myid>=...;[address:]port`, which is either in the
+/// static or in the dynamic configuration file.
 fn of_own_line(
     config: &BTreeMap<String, String>,
     read: &dyn Fn(&Path) -> BTreeMap<String, String>,
@@ -161,8 +167,10 @@ fn of_own_line(
     Some(Target { address, port: port.parse().ok()?, tls: false })
 }
 
-/// The mode of the server at `target`. Like the script, this works even if the configuration cannot be loaded as a
-/// whole, for example by a user who may not read its JAAS file.
+/// Queries the mode of the server at `target`.
+///
+/// Like the script, this works even if the configuration cannot be loaded completely, for example because the
+/// user is not allowed to read its JAAS file.
 fn mode_of_configured(
     target: &Target,
     config: &Path,
@@ -173,6 +181,7 @@ fn mode_of_configured(
 ) -> Result<String, String> {
     let settings = read_settings(config).ok();
     let mut properties = [properties_of_environment(), properties.to_vec()].concat();
+    // Without loaded settings or TLS properties from the user, fall back to the raw `ssl.*` keys of the file.
     if settings.is_none() && !properties.iter().any(|property| property.starts_with("zookeeper.ssl.")) {
         let of_tls = keys.iter().filter(|(key, _)| key.starts_with("ssl."));
         properties.extend(of_tls.map(|(key, value)| format!("zookeeper.{key}={value}")));
@@ -182,14 +191,15 @@ fn mode_of_configured(
     if !target.tls && !args.requests_tls() {
         return mode(&connection, Transport::Plain, &server, timeout);
     }
-    // The script connects to localhost, but a member's certificate is usually valid only for the name in its server line.
+    // The script connects to localhost, but a member's certificate is usually valid only for the host name in
+    // its `server.N` line. If the first attempt fails, retry with that name.
     let by_name = connection.settings().and_then(|_| ConnectString::parse(&connection.connect_string()).ok());
     let by_name = by_name.and_then(|list| list.servers.into_iter().next()).filter(|own| *own != server);
     mode(&connection, Transport::Tls, &server, timeout)
         .or_else(|why| by_name.map_or(Err(why), |own| mode(&connection, Transport::Tls, &own, timeout)))
 }
 
-/// The `-D` flags of the variables from which `zkServer.sh` takes its TLS stores.
+/// Returns the `-D` properties in the environment variables from which `zkServer.sh` takes its TLS stores.
 fn properties_of_environment() -> Vec<String> {
     let flags = ["CLIENT_JVMFLAGS", "JVMFLAGS"].map(|name| std::env::var(name).unwrap_or_default());
     let property = |flag| match flag {
@@ -199,7 +209,8 @@ fn properties_of_environment() -> Vec<String> {
     flags.iter().flat_map(|text| parse_flags(text)).filter_map(property).collect()
 }
 
-/// The mode that `srvr` reports, or why there is none.
+/// Returns the mode that the server reports in response to `srvr`, or a message that explains why there is
+/// none.
 fn mode(
     connection: &Connection,
     transport: Transport,

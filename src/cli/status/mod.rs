@@ -1,7 +1,7 @@
-//! `oxkeeper status`: the state of one server, as `zkServer.sh status` prints it, or of the whole ensemble.
+//! `oxkeeper status`: shows the state of one server, as `zkServer.sh status` does, or of the whole ensemble.
 //!
-//! For the ensemble, [`survey`] asks the members, [`report`] draws the conclusions without any I/O, and [`table`] prints
-//! them.
+//! For the ensemble, `survey` queries the members, `report` evaluates their responses without doing any I/O,
+//! and `table` prints the result.
 
 mod member;
 mod report;
@@ -27,9 +27,10 @@ const TIMEOUT_SECONDS: u64 = 5;
 
 /// Show the state of one server or of the whole ensemble
 ///
-/// Without --ensemble, prints what zkServer.sh status prints, and exits with status 0 if the server is serving. With
-/// --ensemble, lists each member's role, site, lag, version and problems, and exits with status 0 if there is no problem,
-/// 1 if there is one, and 2 if the members could not be determined.
+/// Without --ensemble, prints the same output as zkServer.sh status, and exits with status 0 if the server is
+/// serving clients. With --ensemble, lists each member's role, site, lag, version and problems, and exits
+/// with status 0 if there are no problems, 1 if there are any, and 2 if the list of members could not be
+/// determined.
 #[derive(Debug, Clone, Default, Args)]
 #[command(after_help = "Examples:
   oxkeeper status --config /etc/oxkeeper/zoo.cfg
@@ -37,30 +38,30 @@ const TIMEOUT_SECONDS: u64 = 5;
   oxkeeper status --safe-to-stop 2 --config /etc/oxkeeper/zoo.cfg
   oxkeeper status --json --server zk1:2281 --tls-ca ca.pem --kerberos")]
 pub struct StatusArgs {
-    /// The same as --config; further arguments are ignored, as by zkServer.sh
+    /// The same as --config; any further arguments are ignored, as they are by zkServer.sh
     #[arg(value_name = "ZOO_CFG", conflicts_with = "config")]
     file: Option<PathBuf>,
     #[arg(hide = true, allow_hyphen_values = true)]
     ignored: Vec<std::ffi::OsString>,
-    /// Show all members
+    /// Show all members of the ensemble
     #[arg(long)]
     ensemble: bool,
-    /// Exit with status 0 only if this member can be stopped now; implies --ensemble
+    /// Exit with status 0 only if it is safe to stop this member now; implies --ensemble
     #[arg(long, value_name = "ID")]
     safe_to_stop: Option<u64>,
     /// Print JSON; implies --ensemble
     #[arg(long)]
     json: bool,
-    /// A member's client address, if the configuration does not show it; implies --ensemble
+    /// A member's client address, if it cannot be derived from the configuration; implies --ensemble
     #[arg(long, value_name = "ID=HOST:PORT", value_delimiter = ',', value_parser = parse_member)]
     member: Vec<(u64, HostPort)>,
-    /// Time that a server has for each answer
+    /// How long to wait for each response from a server
     #[arg(long, value_name = "SECONDS", default_value_t = TIMEOUT_SECONDS, value_parser = clap::value_parser!(u64).range(1..=3600))]
     timeout: u64,
-    /// Take addresses, TLS and Kerberos settings from this zoo.cfg [default: the installed one]
+    /// Take addresses, TLS and Kerberos settings from this zoo.cfg [default: the installed zoo.cfg]
     #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
     config: Option<PathBuf>,
-    /// Set a property of Java's client
+    /// Set a system property of the ZooKeeper Java client
     #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = HEADING)]
     property: Vec<String>,
     #[command(flatten)]
@@ -72,10 +73,10 @@ fn parse_member(text: &str) -> Result<(u64, HostPort), String> {
         let (id, address) = text.split_once('=')?;
         Some((id.parse().ok()?, ConnectString::parse(address).ok()?.servers.pop()?))
     };
-    parse().ok_or_else(|| "write it as 2=zk2:2281".to_owned())
+    parse().ok_or_else(|| "expected ID=HOST:PORT, for example 2=zk2:2281".to_owned())
 }
 
-/// Runs `oxkeeper status`; returns the exit code.
+/// Runs `oxkeeper status` and returns the exit code.
 pub fn run(args: &StatusArgs) -> i32 {
     let named = args.config.as_ref().or(args.file.as_ref()).cloned();
     let config = named.or_else(|| args.connection.server.is_none().then(member::default_config));
@@ -95,7 +96,7 @@ pub fn run(args: &StatusArgs) -> i32 {
         .and_then(|survey| Report::new(&survey, args.safe_to_stop).map_err(|error| error.to_string()));
     match report {
         Ok(report) => {
-            // A closed pipe does not change the verdict.
+            // Ignore write errors, so that a closed pipe does not change the exit code.
             let _ = print(&report, args.json);
             report.exit_code()
         }
@@ -106,7 +107,8 @@ pub fn run(args: &StatusArgs) -> i32 {
     }
 }
 
-/// `zkServer.sh status` for the server of `config`; returns the exit code.
+/// Runs the equivalent of `zkServer.sh status` for the server configured in `config`, and returns the exit
+/// code.
 pub fn of_server(config: PathBuf) -> i32 {
     run(&StatusArgs { config: Some(config), timeout: TIMEOUT_SECONDS, ..StatusArgs::default() })
 }

@@ -1,10 +1,11 @@
-//! What the answers of the members mean: their problems, and whether one of them can be stopped.
+//! Evaluates the responses of the members: which problems they have, and whether a member can be stopped
+//! safely.
 //!
 //! # Invariants
 //!
-//! * A member counts towards a quorum only if it has reported that it is in sync. Anything unknown counts against
-//!   stopping a member.
-//! * Quorums are decided by [`Quorum`], the rule that the servers use.
+//! * A member counts towards a quorum only if its response shows that it is in sync. Anything unknown counts
+//!   against stopping a member.
+//! * Quorums are decided by [`Quorum`], the same rule that the servers use.
 
 use std::collections::BTreeSet;
 
@@ -17,22 +18,24 @@ use crate::types::Zxid;
 use crate::zab::Quorum;
 use crate::zab::quorum::server_id;
 
-/// Metrics that mean that a member cannot be relied on for a quorum while they are above zero.
+/// Metrics that, while above zero, mean that a member cannot be counted towards a quorum. Each comes with the
+/// problem to report.
 const DISABLING: [(&str, &str); 5] = [
     ("oxkeeper_disk_stalled", "its disk does not respond"),
     ("unrecoverable_error_count", "its storage has failed"),
-    ("oxkeeper_relearning", "it has no data that it can trust, and waits for a leader"),
-    ("oxkeeper_leader_refused", "it refuses a leader that lacks committed transactions"),
+    ("oxkeeper_relearning", "it has no data that it can trust, and is waiting to synchronize from a leader"),
+    ("oxkeeper_leader_refused", "it refuses to follow a leader that is missing committed transactions"),
     ("oxkeeper_site_unconfirmed", "it does not vote, because the other site may have been promoted"),
 ];
 
-/// Metrics that need an operator's attention while they are above zero.
+/// Metrics that, while above zero, need an operator's attention although the member still counts towards a
+/// quorum.
 const WARNING: [(&str, &str); 2] = [
     ("oxkeeper_audit_unwritable", "its audit log cannot be written"),
-    ("oxkeeper_damaged_sets_kept", "it has set damaged files aside"),
+    ("oxkeeper_damaged_sets_kept", "it has moved damaged files aside"),
 ];
 
-/// What a member is doing.
+/// The current role of a member, or the reason why it has none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -43,7 +46,7 @@ pub enum Role {
     ReadOnly,
     NotServing,
     Unreachable,
-    /// Its address is not known, or it reports a mode that is not.
+    /// The member's address is not known, or it reports an unrecognized mode.
     Unknown,
 }
 
@@ -75,7 +78,7 @@ impl Role {
     }
 }
 
-/// A member's site in an ensemble that has two.
+/// The site of a member in an ensemble with two sites.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Site {
@@ -83,7 +86,7 @@ pub enum Site {
     Standby,
 }
 
-/// One row of the table.
+/// The state of one member, shown as one row of the table.
 #[derive(Debug, Clone, Serialize)]
 pub struct MemberReport {
     pub id: u64,
@@ -92,14 +95,14 @@ pub struct MemberReport {
     pub voter: bool,
     pub site: Option<Site>,
     pub zxid: Option<String>,
-    /// Transactions of the leader that the member had not applied after [`CATCH_UP`].
+    /// The number of the leader's transactions that the member had still not applied after [`CATCH_UP`].
     pub lag: Option<u64>,
     pub in_sync: bool,
     pub version: Option<String>,
     pub problems: Vec<String>,
 }
 
-/// Whether a member can be stopped now.
+/// Whether it is safe to stop a member now, and why.
 #[derive(Debug, Clone, Serialize)]
 pub struct StopVerdict {
     pub id: u64,
@@ -108,7 +111,7 @@ pub struct StopVerdict {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("there is no member {0}")]
+#[error("the ensemble has no member with ID {0}")]
 pub struct NoSuchMember(u64);
 
 /// The state of an ensemble.
@@ -119,14 +122,14 @@ pub struct Report {
     pub members: Vec<MemberReport>,
     /// Problems of the ensemble as a whole.
     pub problems: Vec<String>,
-    /// The members of which any one can be stopped now.
+    /// The members that can be stopped now. This holds for each of them alone, not for several at once.
     pub can_stop: Vec<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub safe_to_stop: Option<StopVerdict>,
 }
 
 impl Report {
-    /// Evaluates `survey`, with a verdict on stopping the member `to_stop`.
+    /// Evaluates `survey`. If `to_stop` is given, the result includes a verdict on stopping that member.
     pub fn new(survey: &Survey, to_stop: Option<u64>) -> Result<Report, NoSuchMember> {
         let assessment = Assessment::new(survey);
         if let Some(id) = to_stop.filter(|id| assessment.members.iter().all(|member| member.id != *id)) {
@@ -145,6 +148,8 @@ impl Report {
         })
     }
 
+    /// Returns 0 if the ensemble is healthy, and 1 otherwise. With `--safe-to-stop`, only the verdict
+    /// decides.
     pub fn exit_code(&self) -> i32 {
         i32::from(!self.safe_to_stop.as_ref().map_or(self.healthy, |verdict| verdict.safe))
     }
@@ -152,7 +157,7 @@ impl Report {
 
 struct Assessment<'a> {
     survey: &'a Survey,
-    /// The members with the roles that they have now.
+    /// The membership with the current roles, which differ from the configured ones after a site promotion.
     ensemble: Ensemble,
     /// The members of the standby site.
     standby: BTreeSet<u64>,
@@ -164,6 +169,7 @@ impl<'a> Assessment<'a> {
     fn new(survey: &'a Survey) -> Self {
         let (ensemble, standby) = current_sites(survey);
         let leaders = with_role(survey, Role::Leader);
+        // If several members claim to be the leader, none of them is trusted as the reference for the lag.
         let leader = leaders.first().copied().filter(|_| leaders.len() == 1);
         let mut assessment = Assessment { survey, ensemble, standby, leader, members: Vec::new() };
         let ids: BTreeSet<u64> =
@@ -200,6 +206,8 @@ impl<'a> Assessment<'a> {
         };
         let lag = self.leader_zxid().zip(probe.zxid()).map(|(leader, member)| lag(leader, member));
         let mut problems = self.disabling_problems(id, voter, probe, lag);
+        // If the lag is unknown, for example because there is no leader, the member is not known to be in
+        // sync. Warnings are added only afterwards, because they do not affect `in_sync`.
         let in_sync = problems.is_empty() && (lag.is_some() || self.is_standalone());
         problems.extend(raised(probe, &WARNING));
         MemberReport {
@@ -220,7 +228,7 @@ impl<'a> Assessment<'a> {
         self.survey.probes.get(&self.leader?)?.zxid()
     }
 
-    /// The reasons why a member cannot be relied on.
+    /// Returns the reasons why a member cannot be counted towards a quorum.
     fn disabling_problems(&self, id: u64, voter: bool, probe: &Probe, lag: Option<u64>) -> Vec<String> {
         let mut problems = Vec::new();
         let role = Role::of(probe);
@@ -235,10 +243,10 @@ impl<'a> Assessment<'a> {
             problems.push(format!("is configured as {configured}, but its mode is {}", probe.mode()));
         }
         if let Some(other) = probe.server_id().filter(|other| *other != id && !self.is_standalone()) {
-            problems.push(format!("member {other} answers at its address"));
+            problems.push(format!("its address belongs to member {other}"));
         }
         if let Some(lag @ 1..) = lag {
-            problems.push(format!("is {lag} transactions behind the leader after {} s", CATCH_UP.as_secs()));
+            problems.push(format!("is still {lag} transactions behind the leader after {} s", CATCH_UP.as_secs()));
         }
         if self.leader_zxid().zip(probe.zxid()).is_some_and(|(leader, own)| own.epoch() > leader.epoch()) {
             problems.push("is in a later epoch than the leader".to_owned());
@@ -255,12 +263,12 @@ impl<'a> Assessment<'a> {
         Quorum::new(&self.ensemble).holds(&ids.iter().copied().map(server_id).collect())
     }
 
-    /// Whether `ids` contain enough of the standby site for a promotion.
+    /// Returns whether `ids` includes a majority of the standby site, which is required to promote that site.
     fn can_promote(&self, ids: &BTreeSet<u64>) -> bool {
         self.standby.intersection(ids).count() > self.standby.len() / 2
     }
 
-    /// The reason why the answers cannot be trusted for a decision.
+    /// Returns the reason why the responses are not a reliable basis for a decision, if there is one.
     fn doubt(&self) -> Option<String> {
         let leaders = with_role(self.survey, Role::Leader);
         let leader = match leaders.as_slice() {
@@ -269,13 +277,15 @@ impl<'a> Assessment<'a> {
             _ => return Some(format!("members {} each report that they are the leader", list(&leaders))),
         };
         if let MemberSource::Unconfirmed(why) = &self.survey.source {
-            return Some(format!("the members in zoo.cfg may be outdated, and {why}"));
+            return Some(format!("the member list in zoo.cfg may be outdated and could not be confirmed: {why}"));
         }
+        // Cross-check the followers' own reports against the leader's count, if the leader provides that
+        // metric.
         let followers = self.members.iter().filter(|member| member.in_sync && member.role == Role::Follower);
         let followers = followers.count() as u64;
         let confirmed = self.survey.probes[leader].metric("synced_followers")?;
         (confirmed < followers).then(|| {
-            format!("{followers} members report that they follow, but the leader counts {confirmed}")
+            format!("{followers} members report that they are followers, but the leader counts only {confirmed}")
         })
     }
 
@@ -289,7 +299,7 @@ impl<'a> Assessment<'a> {
             problems.push("the voters that are known to be in sync are not a quorum".to_owned());
         }
         if self.leader.is_some() && !self.standby.is_empty() && !self.can_promote(&in_sync) {
-            problems.push("no majority of the standby site is in sync".to_owned());
+            problems.push("the standby site does not have a majority in sync".to_owned());
         }
         problems
     }
@@ -304,14 +314,17 @@ impl<'a> Assessment<'a> {
         }
         let mut remaining = self.in_sync();
         remaining.remove(&id);
+        // Standby members do not vote, but their site must keep a majority in sync so that it can still be
+        // promoted.
         if self.standby.contains(&id) {
             let site = list(self.standby.intersection(&remaining));
             return if self.can_promote(&remaining) {
-                verdict(true, format!("the standby site keeps a majority in sync ({site})"))
+                verdict(true, format!("the other standby members that are in sync ({site}) are a majority of their site"))
             } else {
                 verdict(
                     false,
-                    format!("the rest of the standby site that is in sync ({site}) is no majority"),
+                    format!("the other standby members that are in sync ({site}) are not a majority of \
+                         their site"),
                 )
             };
         }
@@ -323,7 +336,7 @@ impl<'a> Assessment<'a> {
         if !self.is_quorum(&remaining) {
             return verdict(false, format!("the other voters that are in sync ({rest}) are not a quorum"));
         }
-        let handover = if self.leader == Some(id) { "; one of them becomes the leader" } else { "" };
+        let handover = if self.leader == Some(id) { "; one of them will become the leader" } else { "" };
         verdict(true, format!("the other voters that are in sync ({rest}) are a quorum{handover}"))
     }
 }
@@ -332,8 +345,10 @@ fn with_role(survey: &Survey, role: Role) -> Vec<u64> {
     survey.probes.iter().filter(|(_, probe)| Role::of(probe) == role).map(|(id, _)| *id).collect()
 }
 
-/// The members with their current roles, and the standby site. A promotion exchanges the roles of the sites without
-/// changing `zoo.cfg`, so the second site is taken to be active if the ensemble lists it as voting or it has the leader.
+/// Returns the membership with the current roles, and the members of the standby site.
+///
+/// A promotion swaps the roles of the two sites without changing `zoo.cfg`. The second site is therefore
+/// considered active if the ensemble lists one of its members as a voter, or if one of them is the leader.
 fn current_sites(survey: &Survey) -> (Ensemble, BTreeSet<u64>) {
     let listed = &survey.ensemble;
     let Some(Sites { first, second }) = &survey.sites else { return (listed.clone(), BTreeSet::new()) };
@@ -342,12 +357,13 @@ fn current_sites(survey: &Survey) -> (Ensemble, BTreeSet<u64>) {
     if is_promoted { (listed.promoted(second), first.clone()) } else { (listed.clone(), second.clone()) }
 }
 
+/// Returns the problem text of each of `metrics` that is above zero in the member's response.
 fn raised<'a>(probe: &'a Probe, metrics: &'a [(&str, &str)]) -> impl Iterator<Item = String> + 'a {
     let is_raised = |name: &str| probe.metric(name).is_some_and(|value| value > 0);
     metrics.iter().filter(move |(name, _)| is_raised(name)).map(|(_, problem)| (*problem).to_owned())
 }
 
-/// The product and its release, out of the version line of `srvr`.
+/// Extracts the product name and release from the version line of `srvr`.
 fn short_version(line: &str) -> String {
     let build = line.split(',').next().unwrap_or_default();
     match build.split_once("-oxkeeper-") {
@@ -356,7 +372,7 @@ fn short_version(line: &str) -> String {
     }
 }
 
-/// Ids separated by commas, or "none".
+/// Formats IDs as a comma-separated list, or as "none" if there are none.
 pub fn list<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
     let ids: Vec<String> = ids.into_iter().map(u64::to_string).collect();
     if ids.is_empty() { "none".to_owned() } else { ids.join(", ") }

@@ -1,8 +1,8 @@
-//! Finds the members of an ensemble and asks each one for its state.
+//! Determines the members of an ensemble and queries the state of each one.
 //!
 //! # Invariants
 //!
-//! * An answer is attributed to one member at most, so no server is counted twice towards a quorum.
+//! * A response is attributed to at most one member, so no server is counted twice towards a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
@@ -14,16 +14,17 @@ use crate::client::{ClientError, ConnectString, HostPort};
 use crate::config::quorum::Ensemble;
 use crate::types::Zxid;
 
-/// Time that a member has to apply what the leader had applied. A member that needs longer is lagging.
+/// How long a member may take to reach the zxid that the leader reported. A member that takes longer is
+/// lagging.
 pub const CATCH_UP: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(100);
 
-/// What the user asked for.
+/// The options of a survey, from the command line.
 pub struct Request {
-    /// The addresses of `--member`.
+    /// The client addresses given with `--member`.
     pub addresses: BTreeMap<u64, HostPort>,
     pub timeout: Duration,
-    /// Whether the list of members is read from the ensemble even if `zoo.cfg` has one.
+    /// Whether to read the member list from the ensemble even if `zoo.cfg` contains one.
     pub confirms_members: bool,
 }
 
@@ -31,19 +32,21 @@ pub struct Request {
 pub enum SurveyError {
     #[error(transparent)]
     Connection(#[from] ClientError),
-    #[error("the members are not known: {0}; pass the zoo.cfg of a member with --config")]
+    #[error("cannot determine the members of the ensemble: {0}; pass the zoo.cfg of a member with --config")]
     MembersUnknown(String),
-    #[error("members {0} and {1} have the same address, {2}; correct it with --member")]
+    #[error("members {0} and {1} have the same client address, {2}; give the correct address with --member")]
     SameAddress(u64, u64, HostPort),
 }
 
-/// Where the list of members comes from.
+/// The source of the member list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MemberSource {
+    /// The running ensemble, through the `conf` command or the configuration znode.
     Ensemble,
-    /// `zoo.cfg`, where the ensemble was not asked or cannot have been reconfigured.
+    /// `zoo.cfg`, because the ensemble was not queried or cannot have been reconfigured.
     Config,
-    /// `zoo.cfg` of an ensemble that may have been reconfigured, with the reason why the ensemble gave no list.
+    /// `zoo.cfg`, although the ensemble may have been reconfigured. The string explains why the ensemble did
+    /// not provide a list.
     Unconfirmed(String),
 }
 
@@ -54,19 +57,19 @@ pub struct Sites {
     pub second: BTreeSet<u64>,
 }
 
-/// The answers of an ensemble.
+/// The membership of an ensemble and the responses of its members.
 #[derive(Debug, Clone)]
 pub struct Survey {
-    /// Empty for a standalone server, whose answer has the id 0.
+    /// The membership. It is empty for a standalone server, whose response is stored under ID 0.
     pub ensemble: Ensemble,
     pub source: MemberSource,
-    /// `None` without a second site, and without a `zoo.cfg`.
+    /// The two sites, or `None` if there is no second site or no `zoo.cfg` was loaded.
     pub sites: Option<Sites>,
-    /// The answers of the members whose addresses are known.
+    /// The responses by member ID. Members whose address is not known have no entry.
     pub probes: BTreeMap<u64, Probe>,
 }
 
-/// Asks the ensemble.
+/// Determines the members of the ensemble, queries each of them, and measures their lag.
 pub fn run(connection: &Connection, request: &Request) -> Result<Survey, SurveyError> {
     let named = connection.named_servers()?;
     let given: Vec<HostPort> = named.iter().chain(request.addresses.values()).cloned().collect();
@@ -76,6 +79,8 @@ pub fn run(connection: &Connection, request: &Request) -> Result<Survey, SurveyE
 
     let settings = connection.settings();
     let configured = settings.map(|settings| settings.quorum.ensemble.clone()).unwrap_or_default();
+    // First query every server whose address is already known. Their responses may reveal the actual member
+    // list, whose remaining members are queried below.
     let mut first = given;
     first.extend(surveyor.addresses(&configured).into_values());
     if first.is_empty() {
@@ -114,7 +119,7 @@ impl Surveyor<'_> {
         self.answers.iter().find(|(asked, _)| asked == address).map(|(_, probe)| probe)
     }
 
-    /// Asks the addresses that have not been asked yet.
+    /// Queries those of `addresses` that have not been queried yet.
     fn ask(&mut self, addresses: impl IntoIterator<Item = HostPort>) {
         let mut new = Vec::new();
         for address in addresses {
@@ -126,7 +131,8 @@ impl Surveyor<'_> {
         self.answers.extend(new.into_iter().zip(probes));
     }
 
-    /// The client address of each member. `--member` wins over `--server`, which wins over the server lines.
+    /// Returns the client address of each member. `--member` takes precedence over `--server`, which takes
+    /// precedence over the `server.N` lines.
     fn addresses(&self, ensemble: &Ensemble) -> BTreeMap<u64, HostPort> {
         let settings = self.connection.settings();
         let usual_port = self.named.first().map(|server| server.port).filter(|_| settings.is_none());
@@ -140,7 +146,7 @@ impl Surveyor<'_> {
         addresses
     }
 
-    /// The answer of the server, unless it is part of an ensemble.
+    /// Returns the response of the first server if that server is standalone.
     fn standalone(&self) -> Option<&Probe> {
         let (_, probe) = self.answers.first()?;
         let is_standalone = match self.connection.settings() {
@@ -150,13 +156,16 @@ impl Surveyor<'_> {
         is_standalone.then_some(probe)
     }
 
+    /// Determines the member list. The configuration znode is preferred, then the output of `conf` (the
+    /// leader's, if available), and finally `zoo.cfg`.
     fn members(&self, configured: Ensemble) -> Result<(Ensemble, MemberSource), SurveyError> {
         let leader = self.answers.iter().find(|(_, probe)| probe.mode() == "leader");
         let of_conf = leader.into_iter().chain(&self.answers).find_map(|(_, probe)| probe.membership());
         let settings = self.connection.settings();
         let may_be_outdated = settings.is_none_or(|settings| settings.quorum.reconfig_enabled);
-        // Opening a session is a write. In an idle ensemble it makes a follower that has lost the leader fall behind,
-        // so it is worth doing before a member is stopped even if `conf` has listed the members.
+        // Opening a session is a write. In an idle ensemble, that write exposes a follower that has lost
+        // contact with the leader, because the follower falls behind. It is therefore worth doing before a
+        // member is stopped, even if `conf` has already listed the members.
         let opens_session = self.request.confirms_members || (may_be_outdated && of_conf.is_none());
         let of_znode = opens_session.then(|| self.read_znode());
         match (of_znode, of_conf) {
@@ -167,6 +176,8 @@ impl Surveyor<'_> {
         }
     }
 
+    /// Opens a session with one of the serving members and reads the member list from the configuration
+    /// znode.
     fn read_znode(&self) -> Result<Ensemble, String> {
         let serving = self.answers.iter().filter(|(_, probe)| probe.trouble.is_none());
         let serving: Vec<HostPort> = serving.map(|(address, _)| address.clone()).collect();
@@ -177,7 +188,7 @@ impl Surveyor<'_> {
         let ensemble = read_members(self.connection, &join(&serving))?;
         ensemble
             .filter(|ensemble| !ensemble.members.is_empty())
-            .ok_or_else(|| "the servers do not list them".to_owned())
+            .ok_or_else(|| "the servers did not return a member list".to_owned())
     }
 }
 
@@ -190,15 +201,17 @@ fn ensure_distinct(addresses: &BTreeMap<u64, HostPort>) -> Result<(), SurveyErro
     Ok(())
 }
 
-/// The number of transactions by which `member` is behind `leader`; a lower bound if their epochs differ.
+/// Returns the number of transactions by which `member` is behind `leader`. If their epochs differ, the
+/// result is a lower bound.
 pub fn lag(leader: Zxid, member: Zxid) -> u64 {
-    // Until its first transaction a new leader reports the start of its epoch, and its followers the end of an older one.
+    // Until its first transaction, a new leader reports the start of its epoch, while its followers still
+    // report the last zxid of an older epoch. That must count as no lag.
     let applied = if member.epoch() < leader.epoch() { 0 } else { member.counter() };
     if member >= leader { 0 } else { leader.counter().saturating_sub(applied).into() }
 }
 
-/// Takes the leader's current zxid, and asks the members that are behind it again until they have reached it or
-/// [`CATCH_UP`] is over. A single sample would show every member of a busy ensemble as lagging.
+/// Reads the leader's current zxid, then polls the members that are behind it until they have reached it or
+/// [`CATCH_UP`] has elapsed. A single sample would show every member of a busy ensemble as lagging.
 fn measure_lag(prober: &Prober, addresses: &BTreeMap<u64, HostPort>, probes: &mut BTreeMap<u64, Probe>) {
     let refresh = |ids: &[u64], probes: &mut BTreeMap<u64, Probe>| {
         let servers: Vec<HostPort> = ids.iter().map(|id| addresses[id].clone()).collect();
@@ -217,6 +230,7 @@ fn measure_lag(prober: &Prober, addresses: &BTreeMap<u64, HostPort>, probes: &mu
         let is_behind = |probe: &Probe| probe.zxid().is_some_and(|zxid| lag(target, zxid) > 0);
         let behind: Vec<u64> =
             probes.iter().filter(|(_, probe)| is_behind(probe)).map(|(id, _)| *id).collect();
+        // Check the deadline before polling, so that the last sample is taken after the full waiting time.
         let is_last = Instant::now() >= deadline;
         refresh(&behind, probes);
         if is_last || !probes.values().any(is_behind) {

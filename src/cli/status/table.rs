@@ -1,4 +1,4 @@
-//! The state of an ensemble as a table.
+//! Prints the state of an ensemble as a table, followed by its problems and the members that can be stopped.
 
 use std::io::{self, Write};
 

@@ -1,4 +1,4 @@
-//! The conclusions that are drawn from given answers of an ensemble.
+//! Tests of how `status --ensemble` evaluates given responses from the members.
 
 use super::report::{Report, Site};
 use super::survey::{MemberSource, Sites, Survey};
@@ -8,8 +8,9 @@ use crate::client::pairs;
 
 const LEADER_ZXID: &str = "0x200000009";
 
-/// One member for each letter: Leader, Follower, Observer, lagging follower (`f`) or observer (`o`), dead voter (`x`)
-/// or dead observer (`y`). `more` has further lines of the configuration.
+/// Builds a survey with one member for each letter of `members`: leader (`L`), follower (`F`), observer
+/// (`O`), lagging follower (`f`), lagging observer (`o`), unreachable voter (`x`) or unreachable observer
+/// (`y`). `more` holds additional configuration lines.
 fn survey(members: &str, more: &str) -> Survey {
     let mut lines = String::new();
     let mut probes = std::collections::BTreeMap::new();
@@ -75,7 +76,8 @@ fn only_voters_in_sync_count_towards_the_remaining_quorum() {
 fn weights_and_groups_decide() {
     let heavy = survey("LFF", "group.1=1:2:3\nweight.1=3");
     assert_eq!(report(&heavy).can_stop, [2, 3]);
-    // Six of nine are in sync, but with the third group lost the other two must each keep a majority.
+    // Six of the nine members are in sync, but the third group has lost its majority, so each of the other
+    // two groups must keep its own.
     let groups = survey("LFFFFxFxx", "group.1=1:2:3\ngroup.2=4:5:6\ngroup.3=7:8:9");
     assert_eq!(report(&groups).can_stop, [1, 2, 3, 6, 7, 8, 9]);
 }

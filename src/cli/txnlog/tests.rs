@@ -1,9 +1,9 @@
-//! The toolkit on a log of Java's.
+//! Tests of the `TxnLogToolkit` replacement on a log written by ZooKeeper.
 
 use super::*;
 use std::fs;
 
-/// A log of ZooKeeper 3.9.5 with several transactions, copied into a directory of its own.
+/// Copies a ZooKeeper 3.9.5 log with several transactions into `dir`, and returns the path of the copy.
 fn javas(dir: &Path) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/disk");
     let mut logs: Vec<PathBuf> = fs::read_dir(root)
@@ -34,7 +34,7 @@ fn dumped(path: &Path, words: &[&str], answers: &str) -> (Result<(), Stop>, Stri
     (done, String::from_utf8_lossy(&out).into_owned())
 }
 
-/// Offset of the checksum of the second record.
+/// Returns the offset of the second record, which starts with its checksum.
 fn second(bytes: &[u8]) -> usize {
     let len = u32::from_be_bytes(bytes[HEADER + 8..HEADER + 12].try_into().unwrap()) as usize;
     HEADER + 12 + len + 1
@@ -75,7 +75,7 @@ fn a_broken_checksum_is_shown_repaired_and_left_as_the_answers_say() {
     let (done, _) = dumped(&path, &["-r"], "abort\n");
     assert_eq!(done, Err((0, "Recovery aborted.".to_owned())));
     let (done, _) = dumped(&path, &["-r"], "");
-    assert!(done.unwrap_err().1.contains("already exists"), "a file that is there is not touched");
+    assert!(done.unwrap_err().1.contains("already exists"), "an existing output file must not be overwritten");
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn a_copy_ends_at_the_zxid() {
     assert_eq!(made, good[..second(&good)]);
     let text = String::from_utf8(out).unwrap();
     assert!(text.contains(&format!("Chopping at {first:x} new log has 1 records")), "{text}");
-    // Behind the end, before the beginning: nothing is left behind.
+    // A zxid after the end or before the start of the log is rejected, and no output file remains.
     for zxid in [i64::MAX, first - 1] {
         assert_eq!(chop(&path, zxid, &mut Vec::new()).unwrap_err().0, BAD_INVOCATION);
         assert!(!dir.path().join(format!("log.1.chopped{zxid}")).exists());
