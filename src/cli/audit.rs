@@ -1,11 +1,10 @@
-//! `oxkeeper audit verify`: whether audit files are what the server wrote; `oxkeeper audit znode`: what they tell of one
-//! znode.
+//! `oxkeeper audit`: commands that read audit files. They never modify the files.
 //!
-//! # Invariants
+//! `audit verify` checks that the files still contain exactly what the server wrote. It exits with status 0
+//! if the hash chain is intact, with 1 if it finds a problem, and with 2 if there is no audit file or a file
+//! cannot be read.
 //!
-//! * `verify` ends with 0 when every record fits its chain, with 1 when something is wrong, with 2 when
-//!   there is nothing to verify or a file cannot be read.
-//! * Nothing is changed.
+//! `audit znode` lists the records of one znode.
 
 mod transactions;
 mod znode;
@@ -23,31 +22,32 @@ pub use znode::ZnodeArgs;
 /// Verify and search audit files
 #[derive(Debug, Clone, Args)]
 pub struct AuditArgs {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: AuditCommand,
 }
 
-/// What can be done with audit files.
+/// The subcommands of `oxkeeper audit`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum AuditCommand {
     /// Verify the hash chain of audit files, to find changed or missing records
     #[command(after_help = "Examples:
   oxkeeper audit verify /var/log/oxkeeper")]
     Verify(VerifyArgs),
-    /// Who did what to a znode: the newest records, the newest first
+    /// Show who did what to a znode, newest record first
     Znode(ZnodeArgs),
 }
 
-/// Files to verify.
+/// Arguments of `oxkeeper audit verify`.
 #[derive(Debug, Clone, Args)]
 pub struct VerifyArgs {
-    /// Audit files, or directories with audit files; older files of a chain belong with it
+    /// Audit files, or directories that contain them; include the older, rotated files to verify the whole
+    /// chain
     #[arg(value_name = "FILE_OR_DIR", required = true)]
     pub paths: Vec<PathBuf>,
 }
 
-/// Runs `oxkeeper audit`; returns the exit code.
+/// Runs `oxkeeper audit` and returns the exit status.
 pub fn run(args: &AuditArgs) -> i32 {
     let args = match &args.command {
         AuditCommand::Verify(args) => args,
@@ -56,7 +56,8 @@ pub fn run(args: &AuditArgs) -> i32 {
     let report = match verify(&args.paths) {
         Ok(report) if report.files > 0 => report,
         Ok(_) => {
-            eprintln!("oxkeeper audit verify: no audit file there: name audit.file or its directory");
+            eprintln!("oxkeeper audit verify: no audit file found; pass the file that audit.file is set to, \
+                 or its directory");
             return EXIT_BAD_CONFIG;
         }
         Err(e) => {
@@ -65,19 +66,19 @@ pub fn run(args: &AuditArgs) -> i32 {
         }
     };
     let out = &mut io::stdout().lock();
-    // A closed pipe (`| head`) changes nothing about the verdict.
+    // A closed pipe (`| head`) must not affect the exit status.
     let _ = print(&report, out).and_then(|()| out.flush());
     i32::from(!report.findings.is_empty())
 }
 
-/// The names and the contents of the files are not trusted: they are what is being verified.
+/// Escapes text for printing. File names and contents are untrusted, because they are what is being verified.
 fn printable(text: &impl std::fmt::Display) -> String {
     escaped(&text.to_string(), '\t')
 }
 
 fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     for (file, line) in &report.marked {
-        writeln!(out, "{}:{line}: a crash cut this line; the restart marked it", printable(&file.display()))?;
+        writeln!(out, "{}:{line}: this line was cut short by a crash, and the server marked it when it restarted", printable(&file.display()))?;
     }
     for finding in &report.findings {
         writeln!(out, "{}", printable(finding))?;
@@ -90,8 +91,9 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     }
     let (files, records) = (report.files, report.records);
     match report.findings.len() {
-        0 => writeln!(out, "{records} records in {files} files: the chain is whole"),
-        n => writeln!(out, "{records} records in {files} files fit the chain; {n} findings: it is NOT whole"),
+        0 => writeln!(out, "{records} records in {files} files: the chain is intact"),
+        n => writeln!(out, "{records} records in {files} files match the chain, but {n} problems were found: the chain \
+             is NOT intact"),
     }
 }
 

@@ -1,12 +1,14 @@
-//! `oxkeeper backup`: a running server's snapshots and transaction log into an archive, and archives verified.
+//! `oxkeeper backup`: copies a running server's snapshots and transaction log into an archive, and verifies
+//! archives.
 //!
-//! The server is not asked: its files are read while it writes them, up to the last whole record, which is
-//! synced before the backup claims it. ZooKeeper's directories are read as well.
+//! The command does not contact the server. It reads the server's files while they are being written, up to
+//! the last complete record, and syncs the log before it includes that record in the backup. This also works
+//! on the directories of a ZooKeeper server.
 //!
-//! # Invariants
+//! The data directories are never modified. Reads are rate-limited, and copied data is dropped from the page
+//! cache so that it does not displace the server's data.
 //!
-//! * The data directories are only read; reading is paced and leaves the cache to the server.
-//! * Ends with 0 when the archive is complete and durable, with 1 when not, with 2 for a wrong usage.
+//! The exit status is 0 if the archive is complete and durable, 1 if it is not, and 2 for a usage error.
 
 use super::archive::manifest::{Manifest, RecordedDigest, Source};
 use super::archive::plan::{self, Known, Plan};
@@ -29,13 +31,14 @@ use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-/// Exit code of a backup that is not complete.
+/// Exit status of a failed backup or verification.
 const FAILED: i32 = 1;
 
 /// Back up a server's data while it runs
 ///
-/// A first backup copies the newest snapshot and the log after it. A backup into the same directory adds the log
-/// since then. An archive contains data and password digests, so protect it like the server's own disk.
+/// The first backup copies the newest snapshot and the transactions logged after it. Each later backup into
+/// the same directory is incremental: it adds the transactions logged since the previous one. An archive
+/// contains znode data and password digests, so protect it as well as the server's own disk.
 #[derive(Debug, Clone, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 #[command(after_help = "Examples:
@@ -44,16 +47,16 @@ const FAILED: i32 = 1;
 pub struct BackupArgs {
     #[command(subcommand)]
     what: Option<What>,
-    /// Whose data.
+    /// The server whose data is backed up.
     #[command(flatten)]
     data: DataArgs,
-    /// Directory of the backup; - for a tar stream on standard output
+    /// Directory to write the backup to, or "-" to write a tar archive to standard output
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
-    /// In a first backup, copy all snapshots and logs, to be able to restore earlier points
+    /// In the first backup, copy all snapshots and logs, so that earlier points in time can be restored
     #[arg(long)]
     all: bool,
-    /// In a later backup, copy the newest snapshot as well, which shortens a restore
+    /// In an incremental backup, also copy the newest snapshot, which makes a restore faster
     #[arg(long)]
     snapshot: bool,
     /// Read at most this many MiB per second; 0 means no limit
@@ -67,12 +70,12 @@ enum What {
     #[command(after_help = "Examples:
   oxkeeper backup verify /backup/zk")]
     Verify {
-        /// Directory or tar file
+        /// The backup directory or tar file
         archive: PathBuf,
     },
 }
 
-/// Runs `oxkeeper backup`; returns the exit code.
+/// Runs `oxkeeper backup` and returns the exit status.
 pub fn run(args: &BackupArgs) -> i32 {
     let done = match &args.what {
         Some(What::Verify { archive }) => check(archive),
@@ -89,14 +92,14 @@ fn check(path: &Path) -> Result<(), Fault> {
     verify::verify(&archive, &mut Pace::new(None), &mut Progress::on_terminal())?;
     let mut out = output::stdout();
     describe(&archive.manifest, &mut out)?;
-    writeln!(out, "whole: every checksum and record holds")?;
+    writeln!(out, "the archive is intact: all checksums and records are valid")?;
     Ok(())
 }
 
-/// What an archive holds, for people.
+/// Prints a human-readable summary of an archive's contents.
 pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), Fault> {
     let bytes: u64 = m.files().map(|f| f.size).sum();
-    writeln!(out, "made {} by {}, {bytes} bytes", m.made, m.by)?;
+    writeln!(out, "created {} by {}, {bytes} bytes", m.made, m.by)?;
     for s in &m.snapshots {
         writeln!(out, "snapshot {}: {} znodes", s.zxid.0, s.znodes)?;
     }
@@ -114,19 +117,21 @@ pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), Fault> {
 
 fn backup(args: &BackupArgs) -> Result<(), Fault> {
     let Some(to) = &args.to else {
-        return Err(Fault::Usage("name where to: --to DIR, or --to - for a tar stream".to_owned()));
+        return Err(Fault::Usage("no destination given: pass --to DIR, or --to - to write a tar archive to standard output".to_owned()));
     };
     let dirs = args.data.dirs()?;
     let disk = RealDisk::new();
     for dir in [dirs.snap(), dirs.log()] {
-        if !disk.exists(&dir).map_err(|e| Fault::io("cannot look for", &dir, &e))? {
+        if !disk.exists(&dir).map_err(|e| Fault::io("cannot access", &dir, &e))? {
             return Err(Fault::Usage(format!(
-                "{} does not exist: name the dataDir of the configuration",
+                "{} does not exist: check that dataDir and dataLogDir are those in the server's \
+                 configuration",
                 dir.display()
             )));
         }
     }
-    // A server beside goes first; where that is not allowed the pace alone has to do.
+    // Lower this process's priority so that a server on the same machine runs first. If that fails, the rate
+    // limit is the only protection, so the error is ignored.
     let own = rustix::process::getpriority_process(None).unwrap_or(0);
     let _ = rustix::process::setpriority_process(None, BACKUP_NICENESS.max(own));
     let rate = Some(args.rate << 20).filter(|r| *r > 0);
@@ -137,6 +142,7 @@ fn backup(args: &BackupArgs) -> Result<(), Fault> {
     into_folder(&disk, &dirs, to, args, &mut pace)
 }
 
+/// Writes a full backup to standard output as a tar archive.
 fn stream(disk: &RealDisk, dirs: &Dirs, all: bool, pace: &mut Pace) -> Result<(), Fault> {
     let destination = Destination::of_stdout();
     if destination == Destination::Terminal {
@@ -151,9 +157,12 @@ fn stream(disk: &RealDisk, dirs: &Dirs, all: bool, pace: &mut Pace) -> Result<()
     let seconds = u64::try_from(clock::wall_ms() / 1000).unwrap_or(0);
     let mut out = io::BufWriter::new(destination.stdout());
     let done = tar::write(manifest, plan, seconds, pace, &mut Progress::on_terminal(), &mut out)?;
+    // Standard output carries the archive, so the summary goes to standard error.
     say(&notices, &done, &done.snapshots.iter().map(|s| s.zxid.0).collect::<Vec<_>>(), &mut output::stderr())
 }
 
+/// Writes a backup into the directory `root`. The backup is incremental if the directory already has a
+/// manifest.
 fn into_folder(
     disk: &RealDisk,
     dirs: &Dirs,
@@ -165,6 +174,8 @@ fn into_folder(
     let begun = now();
     let (mut manifest, plan) = match folder::manifest(disk, root)? {
         Some(manifest) => {
+            // The checksum of the archive's last transaction shows whether the server still has the same
+            // history. There is no checksum if the archive ends with a snapshot.
             let checksum =
                 manifest.logs.last().filter(|l| l.last.0 == manifest.last()).map(|l| l.last_checksum);
             let known = Known { last: manifest.last(), checksum };
@@ -185,14 +196,17 @@ fn into_folder(
     folder::add(disk, root, &mut manifest, about, plan, pace, &mut Progress::on_terminal())?;
     match std::fs::remove_file(root.join(BEGUN)) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => {
-            return Err(Fault::io("cannot remove a file in", root, &e));
+            return Err(Fault::io("cannot remove the marker file in", root, &e));
         }
         _ => {}
     }
     say(&notices, &manifest, &snapshots, &mut output::stdout())
 }
 
-/// Plans; once more if the server purged a file meanwhile.
+/// Calls `plan`, and retries if it fails while the server's set of files changes.
+///
+/// The server may purge a file while `plan` is reading it. If the oldest log and the newest snapshot are the
+/// same as before the attempt, the failure has another cause and is returned at once.
 fn planned(
     disk: &RealDisk,
     dirs: &Dirs,
@@ -223,14 +237,16 @@ fn say(notices: &[String], m: &Manifest, snapshots: &[Zxid], out: &mut dyn Write
         writeln!(out, "snapshot {zxid}")?;
     }
     let from = m.snapshots.first().map(|s| s.zxid.0).unwrap_or_default();
-    writeln!(out, "the backup holds {from} to {}", m.last())?;
+    writeln!(out, "the backup covers zxids {from} to {}", m.last())?;
     Ok(())
 }
 
-/// Stands in the directory of a first backup until its manifest does.
+/// Name of the marker file that exists in a backup directory until the first backup has written its manifest.
 const BEGUN: &str = ".oxkeeper-backup-begun";
 
-/// A directory that holds something else is not made a backup; one that an interrupted first run left is.
+/// Creates the marker file for a first backup.
+///
+/// The directory must be empty, unless it already has the marker from an interrupted first backup.
 fn begin(root: &Path) -> Result<(), Fault> {
     let begun = root.join(BEGUN);
     if begun.exists() {
@@ -242,28 +258,30 @@ fn begin(root: &Path) -> Result<(), Fault> {
         let name = super::fault::plain(&entry.file_name().to_string_lossy());
         let root = root.display();
         return Err(Fault::Usage(format!(
-            "{root} is no backup and not empty ({name}): name a new directory"
+            "{root} is not a backup directory and is not empty (it contains {name}): choose a new or \
+             empty directory"
         )));
     }
-    File::create(&begun).map(drop).map_err(|e| Fault::io("cannot make", &begun, &e))
+    File::create(&begun).map(drop).map_err(|e| Fault::io("cannot create", &begun, &e))
 }
 
-/// Makes the directory and keeps other runs off it until the end.
+/// Creates the directory if necessary and locks it against other backups. Dropping the returned file releases
+/// the lock.
 fn occupy(root: &Path) -> Result<File, Fault> {
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(root);
-    made.map_err(|e| Fault::io("cannot make", root, &e))?;
+    made.map_err(|e| Fault::io("cannot create", root, &e))?;
     let folder = File::open(root).map_err(|e| Fault::io("cannot open", root, &e))?;
     match rustix::fs::flock(&folder, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(folder),
         Err(rustix::io::Errno::WOULDBLOCK) => Err(Fault::Refused(format!(
-            "another backup into {} is under way: wait for its end",
+            "another backup into {} is in progress: wait for it to finish",
             root.display()
         ))),
         Err(e) => Err(Fault::io("cannot lock", root, &e.into())),
     }
 }
 
-/// What stands beside the data; a file that is missing or says nothing is left out.
+/// Reads the server's `myid` and epoch files for the manifest. A file that is missing or invalid is omitted.
 fn source(disk: &RealDisk, dirs: &Dirs) -> Source {
     let line = |path: PathBuf| {
         let bytes = disk.read_small(&path, SMALL_FILE_BYTES).ok()?;
@@ -277,8 +295,10 @@ fn source(disk: &RealDisk, dirs: &Dirs) -> Source {
     }
 }
 
-/// The time for the manifest. It is taken before the server's files are listed, because `restore --at` relies on the
-/// backup having everything that was logged until then.
+/// Returns the current time, formatted for the manifest.
+///
+/// It must be called before the server's files are listed, because `restore --at` relies on the backup
+/// containing everything that was logged up to this time.
 fn now() -> String {
     rfc3339(clock::wall_ms())
 }

@@ -1,8 +1,8 @@
-//! What `oxkeeper check` says of certificates that are right by themselves: whom they keep out.
+//! The warnings of `oxkeeper check` about certificates that are valid, but would keep some clients or members
+//! from connecting.
 //!
-//! # Invariants
-//!
-//! * These are the warnings of the start itself, and warnings alone: what ends a start is an error already.
+//! These are the same warnings that the server logs at startup. Problems that prevent startup are not handled
+//! here, because `check` has already reported them as errors.
 
 use crate::config::report::KeyReport;
 use crate::config::settings::{Settings, TlsSide};
@@ -23,7 +23,7 @@ pub fn check(loaded: &mut Loaded) {
     }
 }
 
-/// The warnings, with the prefix of the keys that they are about.
+/// Returns each warning together with the prefix of the configuration keys that it concerns.
 fn notices(settings: &Settings) -> Vec<(&'static str, String)> {
     let client = &settings.client;
     let mut found = Vec::new();
@@ -41,7 +41,9 @@ fn of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, String)> 
     notices.into_iter().map(|notice| (prefix, notice)).collect()
 }
 
-/// The key whose file a warning names, or the key store of that side.
+/// Returns the location and name of the configuration key that a warning is reported against.
+///
+/// This is the key whose file the warning mentions, or else the key store setting with the given prefix.
 fn named(keys: &[KeyReport], prefix: &str, notice: &str) -> (Place, String) {
     let of_side = || keys.iter().filter(|key| key.key.starts_with(prefix));
     let by_file = of_side().find(|key| key.value.starts_with('/') && notice.contains(key.value.as_str()));
@@ -61,7 +63,8 @@ mod tests {
     use super::*;
     use crate::cli::configuration::ConfigArgs;
 
-    /// The certificates of ZooKeeper's own guide: each names its host as common name, and each server trusts all.
+    /// Uses certificates like those in ZooKeeper's own guide: each has its host name as the common name, and
+    /// every server trusts all of them.
     #[test]
     fn certificates_that_keep_members_apart_are_a_warning_with_the_line_to_write() {
         let folder = tempfile::tempdir().unwrap();
@@ -98,6 +101,6 @@ mod tests {
         let line = "ssl.quorum.allowedNames=zk1.example,zk2.example,zk3.example";
         let told = warnings(["zk1", "zk2", "zk3"], "");
         assert!(told.len() == 1 && told[0].contains("zoo.cfg:4") && told[0].ends_with(line), "{told:?}");
-        assert_eq!(warnings(["zk1", "zk2", "zk3"], line), Vec::<String>::new(), "the line helps");
+        assert_eq!(warnings(["zk1", "zk2", "zk3"], line), Vec::<String>::new(), "the suggested line removes the warning");
     }
 }

@@ -1,13 +1,15 @@
-//! `oxkeeper check`: what a configuration would do here, key by key.
+//! `oxkeeper check`: reports, key by key, what a configuration would do on this machine.
 //!
-//! Reads zoo.cfg, `java.env` beside it, the environment's JVM flags, the dynamic
-//! configuration, the JAAS file, and the keys and keytabs that they name, and tries the ports.
-//! Exit code 0 when a server would start from it, 2 when not. With `--against` also whether it
-//! fits the ensemble that runs: 1 when not.
+//! The command reads zoo.cfg, the `java.env` file next to it, the JVM flags in the environment, the dynamic
+//! configuration, the JAAS file, and the key stores and keytabs that these refer to. It also tests whether
+//! the ports can be used. With `--against`, it compares the configuration with a running ensemble.
+//!
+//! The exit status is 0 if a server would start, 2 if it would not, and 1 if the configuration does not match
+//! the running ensemble.
 //!
 //! # Invariants
 //!
-//! * Nothing is changed and no secret is printed.
+//! * The command changes nothing and never prints a secret.
 
 mod addresses;
 pub mod ensemble;
@@ -35,10 +37,12 @@ use super::configuration::ConfigArgs;
 
 /// Check a configuration, and compare it with the running ensemble
 ///
-/// Reads zoo.cfg, java.env, JVMFLAGS and SERVER_JVMFLAGS, the dynamic configuration, the JAAS file, key stores and
-/// keytabs, and tries the ports. Run it as the service's user, before the server starts or while it runs. Exits
-/// with status 0 if a server would start, 2 if not, and 1 if the configuration does not fit the ensemble of
-/// --against. oxkeeper keys describes the keys.
+/// Reads zoo.cfg, java.env, JVMFLAGS and SERVER_JVMFLAGS, the dynamic configuration, the JAAS file, key
+/// stores and keytabs, and tests whether the ports can be used. Run it as the user that the server runs as,
+/// either before the server starts or while it is running. Run "oxkeeper keys" for a description of each key.
+///
+/// Exits with status 0 if a server would start, 2 if it would not, and 1 if --against finds that the
+/// configuration does not match the running ensemble.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper check --config /etc/oxkeeper/zoo.cfg
@@ -51,21 +55,22 @@ pub struct CheckArgs {
     /// The ensemble to compare with.
     #[command(flatten)]
     pub against: AgainstArgs,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
-    /// Print only dataDir and dataLogDir, one per line, even if another key is wrong
+    /// Print only dataDir and dataLogDir, one per line, even if other keys are invalid
     #[arg(long, conflicts_with_all = ["against", "json"])]
     pub directories: bool,
 }
 
-/// Runs `oxkeeper check`; returns the exit code.
+/// Runs `oxkeeper check` and returns the exit status.
 pub fn run(args: &CheckArgs) -> i32 {
     let mut loaded = args.config.load();
     if args.directories {
         return print_directories(&loaded);
     }
-    // The rehearsal discards the settings if it fails, but they still say how to reach the ensemble.
+    // `check_startup` discards the settings if it finds an error. They are still needed to connect to the
+    // ensemble, so the connection is prepared first.
     let connection = args.against.connection(loaded.settings.clone(), &args.config.property);
     rehearse(&mut loaded);
     ports::check(&mut loaded);
@@ -83,12 +88,13 @@ pub fn run(args: &CheckArgs) -> i32 {
             .and_then(|()| writeln!(out)),
         false => report.print(out),
     };
-    // A closed pipe (`| head`) changes nothing about the verdict.
+    // A closed pipe (`| head`) must not affect the exit status.
     let _ = written.and_then(|()| out.flush());
     report.exit_code()
 }
 
-/// The directories as the server reads them, or the errors that hide them.
+/// Prints `dataDir` and `dataLogDir` as the server would resolve them. If they cannot be determined, prints
+/// the configuration errors instead.
 fn print_directories(loaded: &Loaded) -> i32 {
     let Some((data, logs)) = &loaded.directories else {
         let errors: String = loaded.findings.errors().map(|error| format!("{error}\n")).collect();
@@ -99,7 +105,7 @@ fn print_directories(loaded: &Loaded) -> i32 {
     0
 }
 
-/// Everything `check` says.
+/// The complete result of `check`, which is printed as text or as JSON.
 #[derive(Debug, Serialize)]
 struct Report {
     /// Whether a server would start.
@@ -172,7 +178,7 @@ impl Report {
             }
         }
         if !self.ignored_flags.is_empty() {
-            writeln!(out, "JVM flags without meaning here:")?;
+            writeln!(out, "JVM flags that have no effect in Oxkeeper:")?;
         }
         for flag in &self.ignored_flags {
             writeln!(out, "       {}  ({})", flag.flag, flag.source)?;
@@ -191,16 +197,20 @@ impl Report {
         }
         let (errors, warnings) = (of(Severity::Error).count(), of(Severity::Warning).count());
         let verdict = match (errors, self.starts) {
-            (0, true) => "a server starts from this",
-            (0, false) => "correct, but a server does not start from this",
-            _ => "no server starts from this",
+            (0, true) => "a server can start with this configuration",
+            (0, false) => "this configuration has no errors, but a server cannot start with it",
+            _ => "a server cannot start with this configuration",
         };
         writeln!(out, "{verdict} (errors: {errors}, warnings: {warnings})")?;
         self.against.as_ref().map_or(Ok(()), |against| against.print(out))
     }
 }
 
-/// What would end the start although every value is right: keys, keytabs, directories. Called before the first thread.
+/// Finds problems that would prevent startup even though every value is valid, such as an unusable key store,
+/// keytab or data directory.
+///
+/// This must be called before any thread is started, because it selects the `krb5.conf` through an
+/// environment variable.
 fn rehearse(loaded: &mut Loaded) {
     let Some(settings) = loaded.settings.clone() else { return };
     let chosen = settings.auth.krb5_conf.as_deref().map_or(Ok(()), use_krb5_conf);
@@ -218,18 +228,24 @@ fn rehearse(loaded: &mut Loaded) {
         let by = blocked.by.display();
         if blocked.for_everybody {
             let (place, key) = blame(&mut loaded.keys, &directory);
-            let cure = "name a directory, or a place for one";
-            loaded.findings.error(&place, &key, format!("{by} is no directory"), cure);
+            let cure = "use an existing directory, or a path where one can be created";
+            loaded.findings.error(&place, &key, format!("{by} is not a directory"), cure);
             loaded.settings = None;
         } else {
-            let what = format!("the user who checks cannot write into {by}");
-            let cure = "check as the user the server runs as, or give it that directory";
+            // This is only a warning, because the server may run as a different user.
+            let what = format!("the current user cannot write to {by}");
+            let cure = "run the check as the user that the server runs as, or give that user write access to \
+                 the directory";
             loaded.findings.warn(&Place::whole(&directory), "", what, cure);
         }
     }
 }
 
-/// The setting whose file a text is about: it is wrong; the place of the configuration as a whole where there is none.
+/// Finds the key whose path appears in the error message `text`, marks it as invalid, and returns its
+/// location and name.
+///
+/// If several paths appear, the longest one wins. If none does, the error is attributed to startup in
+/// general.
 fn blame(keys: &mut [KeyReport], text: &str) -> (Place, String) {
     let named = |k: &&mut KeyReport| {
         k.verdict == Verdict::Works && k.value.starts_with('/') && text.contains(k.value.as_str())
@@ -241,26 +257,26 @@ fn blame(keys: &mut [KeyReport], text: &str) -> (Place, String) {
     (Place { source: key.source.clone(), line: key.line }, key.key.clone())
 }
 
-/// Files with secrets that others may read become findings.
+/// Adds a finding for each file that contains secrets and is readable by other users.
 fn secrets(loaded: &mut Loaded) {
     let Some(settings) = &loaded.settings else { return };
     let strict = settings.safety.strict_permissions;
     for file in &settings.secret_files {
         let Some(open) = exposed(&file.path) else { continue };
         let place = Place::whole(&file.path.display().to_string());
-        let what = format!("{} that others may read (mode {:04o})", file.what, open.mode);
+        let what = format!("{} is readable by other users (mode {:04o})", file.what, open.mode);
         let severity = if strict { Severity::Error } else { Severity::Warning };
         loaded.findings.add(severity, &place, "", what, format!("run {}", open.cure));
     }
 }
 
-/// A verdict in words.
+/// Formats the verdict on a key for the text report.
 fn words(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Works => "works".to_owned(),
-        Verdict::NoMeaning { why } => format!("no meaning here: {why}"),
+        Verdict::NoMeaning { why } => format!("has no effect: {why}"),
         Verdict::Refused { why } => format!("refused: {why}"),
-        Verdict::Later { why } => format!("not acted upon yet: {why}"),
+        Verdict::Later { why } => format!("not implemented yet: {why}"),
         Verdict::Unknown { nearest: Some(nearest) } => format!("unknown; did you mean {nearest}?"),
         Verdict::Unknown { nearest: None } => "unknown".to_owned(),
         Verdict::Wrong { why } => format!("wrong: {why}"),

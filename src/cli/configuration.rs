@@ -1,8 +1,7 @@
-//! Reads the configuration a command line names, from the real file system.
+//! The command-line arguments that select a server's configuration, and the code that loads it from the file
+//! system.
 //!
-//! # Invariants
-//!
-//! * No file is read further than its bound, and nothing is written.
+//! Files are only read, and never much beyond their size limit.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -13,19 +12,22 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 use crate::config::{Files, Invocation, Loaded, Request, load};
 
-/// Where a server's configuration is.
+/// The arguments that select a server's configuration.
 #[derive(Debug, Clone)]
 pub struct ConfigArgs {
-    /// The path of zoo.cfg, or ZooKeeper's other form: port, dataDir, and optionally tickTime and maxClientCnxns.
+    /// Either the path of zoo.cfg, or the positional arguments that ZooKeeper accepts instead:
+    /// `port dataDir [tickTime [maxClientCnxns]]`.
     pub config: Vec<OsString>,
     /// System properties as `NAME=VALUE`.
     pub property: Vec<String>,
 }
 
-/// [`ConfigArgs`] as it is typed: with `--config` like every other command, or with ZooKeeper's positional arguments.
+/// The form in which clap parses [`ConfigArgs`]. It accepts `--config`, like every other command, as well as
+/// ZooKeeper's positional arguments.
 #[derive(Debug, Args)]
 struct Spellings {
-    /// The same as --config, or: port dataDir [tickTime [maxClientCnxns]]
+    /// The server's zoo.cfg (the same as --config), or instead of a file:
+    /// `port dataDir [tickTime [maxClientCnxns]]`
     #[arg(value_name = "ZOO_CFG", num_args = 1..=4, required_unless_present = "config")]
     arguments: Vec<OsString>,
     /// The server's zoo.cfg
@@ -59,12 +61,13 @@ impl FromArgMatches for ConfigArgs {
 }
 
 impl ConfigArgs {
-    /// Loads what is named, with this process's environment.
+    /// Loads the configuration, taking this process's environment variables into account.
     pub fn load(&self) -> Loaded {
         load(&self.request(), &OnDisk)
     }
 
-    /// What is named.
+    /// Builds the request to load this configuration. Environment variables that are not valid UTF-8 are
+    /// skipped.
     pub fn request(&self) -> Request {
         let invocation = match self.config.as_slice() {
             [file] => Invocation::File(PathBuf::from(file)),
@@ -83,7 +86,7 @@ impl ConfigArgs {
     }
 }
 
-/// The real file system.
+/// Reads configuration files from the real file system.
 #[derive(Debug, Clone, Copy)]
 pub struct OnDisk;
 
@@ -94,6 +97,7 @@ impl Files for OnDisk {
             Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e.to_string()),
         };
+        // Read one byte more than the limit, so that the caller can detect a file that is too large.
         let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
         let mut bytes = Vec::new();
         file.take(most).read_to_end(&mut bytes).map_err(|e| e.to_string())?;
@@ -105,7 +109,8 @@ impl Files for OnDisk {
     }
 
     fn is_same(&self, one: &Path, other: &Path) -> bool {
-        // The parent of a bare file name is the empty path, which stands for the working directory.
+        // The parent of a bare file name is the empty path, which cannot be canonicalized. Joining it to `.`
+        // turns it into the working directory.
         let resolved = |path: &Path| Path::new(".").join(path).canonicalize().ok();
         resolved(one).is_some_and(|one| Some(one) == resolved(other))
     }

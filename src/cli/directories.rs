@@ -1,8 +1,8 @@
-//! Where a server's data is: by its configuration, or named directly.
+//! The command-line arguments that locate a server's data directories, either through its zoo.cfg or
+//! directly.
 //!
-//! # Invariants
-//!
-//! * A directory that is named and missing is an error, never an empty one.
+//! This module does not check that the directories exist. A command that reads them must report a missing
+//! directory as an error, and not treat it as empty.
 
 use super::configuration::OnDisk;
 use super::fault::Fault;
@@ -11,7 +11,7 @@ use crate::storage::Dirs;
 use clap::Args;
 use std::path::PathBuf;
 
-/// Where the data is.
+/// The arguments that locate a server's data directories.
 #[derive(Debug, Clone, Default, Args)]
 pub struct DataArgs {
     /// The server's zoo.cfg
@@ -26,31 +26,32 @@ pub struct DataArgs {
 }
 
 impl DataArgs {
-    /// Was anything named?
+    /// Returns whether `--config` or `--data-dir` was given.
     pub fn is_given(&self) -> bool {
         self.config.is_some() || self.data_dir.is_some()
     }
 
-    /// The directories, whether they exist or not.
+    /// Returns the data directories, without checking that they exist.
     ///
     /// # Errors
     ///
-    /// Nothing was named, or the configuration names no directories.
+    /// Fails if neither `--config` nor `--data-dir` was given, or if the directories cannot be determined
+    /// from the configuration.
     pub fn dirs(&self) -> Result<Dirs, Fault> {
         match (&self.config, &self.data_dir) {
             (Some(config), _) => {
                 let request = Request { invocation: Invocation::File(config.clone()), ..Request::file("") };
                 let Some((data, log)) = load(&request, &OnDisk).directories else {
-                    let what = format!("{} names no dataDir", config.display());
+                    let what = format!("cannot determine dataDir from {}", config.display());
                     return Err(Fault::Usage(format!(
-                        "{what}: oxkeeper check {} says why",
+                        "{what}: run oxkeeper check {} to see why",
                         config.display()
                     )));
                 };
                 Ok(Dirs::new(&data, &log))
             }
             (None, Some(data)) => Ok(Dirs::new(data, self.data_log_dir.as_ref().unwrap_or(data))),
-            (None, None) => Err(Fault::Usage("name the data: --config zoo.cfg, or --data-dir".to_owned())),
+            (None, None) => Err(Fault::Usage("no data directory given: pass --config ZOO_CFG or --data-dir DIR".to_owned())),
         }
     }
 }

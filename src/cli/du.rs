@@ -1,8 +1,6 @@
-//! `oxkeeper du`: which parts of a tree are large, and what comes near `jute.maxbuffer`.
+//! `oxkeeper du`: shows which parts of a tree are large, and which znodes are approaching `jute.maxbuffer`.
 //!
-//! # Invariants
-//!
-//! * Only reads. Memory is the path and a few numbers of each znode that has children.
+//! The command only reads. It keeps a path and a few counters in memory for each znode that has children.
 
 use super::fault::{Fault, plain};
 use super::tree_args::{Seen, TreeArgs};
@@ -15,43 +13,45 @@ use serde_json::json;
 use std::cmp::Reverse;
 use std::io::Write;
 
-/// Exit code of what could not be done.
+/// Exit status when the tree cannot be read.
 const FAILED: i32 = 2;
 
 /// Show which parts of a tree are large
 ///
-/// Counts the znodes and bytes of a running ensemble (--server, --live), a data directory (--config, --data-dir) or
-/// an archive, and lists the largest znodes and the longest lists of children. Exits with status 1 if one of them
-/// has reached 80 % of jute.maxbuffer, and with 2 if the tree cannot be read.
+/// Counts the znodes and bytes in a running ensemble (--server, --live), a data directory (--config,
+/// --data-dir) or a backup (--archive), and lists the largest znodes and the longest lists of children.
+///
+/// Exits with status 1 if a znode's data or list of children has reached 80% of jute.maxbuffer, and with
+/// status 2 if the tree cannot be read.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper du --live --config /etc/oxkeeper/zoo.cfg
   oxkeeper du /hbase --depth 1 --data-dir /var/lib/oxkeeper")]
 pub struct DuArgs {
-    /// The root of the subtree
+    /// The root of the subtree to measure
     #[arg(default_value = "/")]
     path: String,
     /// Number of levels to show
     #[arg(long, value_name = "LEVELS", default_value_t = 2)]
     depth: usize,
-    /// Number of rows in each table
+    /// Maximum number of rows in each table
     #[arg(long, value_name = "ROWS", default_value_t = 20)]
     top: usize,
-    /// jute.maxbuffer of clients and servers, bytes
+    /// The jute.maxbuffer limit that your clients and servers use, in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 0xf_ffff)]
     max_buffer: u64,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
-    /// Set a property of Java's client
+    /// Set a system property of ZooKeeper's Java client
     #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = super::connection::HEADING)]
     property: Vec<String>,
-    /// Which tree.
+    /// The tree to measure.
     #[command(flatten)]
     tree: TreeArgs,
 }
 
-/// Runs `oxkeeper du`; returns the exit code.
+/// Runs `oxkeeper du` and returns the exit status.
 pub fn run(args: &DuArgs) -> i32 {
     match look(args) {
         Ok(near) => i32::from(near),
@@ -59,7 +59,8 @@ pub fn run(args: &DuArgs) -> i32 {
     }
 }
 
-/// Looks and prints; true if something is near `jute.maxbuffer`.
+/// Measures the tree and prints the tables. Returns whether any znode's data or child list is close to
+/// `jute.maxbuffer` or above it.
 fn look(args: &DuArgs) -> Result<bool, Fault> {
     let mut sizes = Sizes::new(&args.path, args.depth, args.top);
     let forbidden = args.tree.visit(&args.property, &args.path, &mut |seen| {
@@ -70,21 +71,22 @@ fn look(args: &DuArgs) -> Result<bool, Fault> {
     Ok(is_near(sizes.longest, args.max_buffer))
 }
 
-/// The children of a znode.
+/// The size of one znode's list of children.
 #[derive(Clone, Copy, Default)]
 struct Children {
     count: u64,
+    /// Total length of the children's names, in bytes.
     names: u64,
 }
 
 impl Children {
-    /// Bytes of the list as an answer.
+    /// Returns the size in bytes of a `getChildren2` reply that contains this list.
     fn answer(&self) -> u64 {
         list_reply_bytes(self.count, self.names)
     }
 }
 
-/// The rows of a table, the largest first.
+/// Returns the `most` largest entries of a map, largest first. Entries of equal size are ordered by path.
 fn largest<V: Copy, K: Ord>(of: &HashMap<String, V>, most: usize, size: impl Fn(&V) -> K) -> Vec<(&str, V)> {
     let mut rows: Vec<_> = of.iter().map(|(path, value)| (path.as_str(), *value)).collect();
     rows.sort_unstable_by_key(|(path, value)| (Reverse(size(value)), *path));
@@ -92,20 +94,23 @@ fn largest<V: Copy, K: Ord>(of: &HashMap<String, V>, most: usize, size: impl Fn(
     rows
 }
 
-/// Everything that is counted.
+/// The statistics that are collected while the tree is visited.
 struct Sizes {
-    /// Length of the path where it begins.
+    /// Length of the path of the subtree's root.
     from: usize,
-    /// Levels that have rows.
+    /// Number of levels below the root that get rows in `descendants`.
     depth: usize,
-    /// Rows of a table.
+    /// Maximum number of rows in each table.
     most: usize,
     all: Usage,
+    /// For each znode within `depth` levels of the root, the usage of its descendants, excluding the znode
+    /// itself.
     below: HashMap<String, Usage>,
+    /// The size of the child list of each znode that has children.
     children: HashMap<String, Children>,
-    /// The largest znodes, and how large they are.
+    /// Data size and path of the `max_rows` largest znodes, largest first.
     data: Vec<(u64, String)>,
-    /// Bytes of the longest data or list of children.
+    /// Size in bytes of the largest data or child list seen so far.
     longest: u64,
 }
 
@@ -135,9 +140,11 @@ impl Sizes {
             self.data.insert(at, (bytes, seen.path.to_owned()));
             self.data.truncate(self.most);
         }
+        // The root of the subtree counts only towards the total, because its parent is outside the subtree.
         let Some((parent, name)) = path::split(seen.path).filter(|_| seen.path.len() > self.from) else {
             return;
         };
+        // Each slash after the root's path marks the end of an ancestor's path.
         let ends = seen.path.match_indices('/').map(|(at, _)| at).filter(|at| *at > self.from);
         for end in ends.take(self.depth) {
             let row = self.below.entry_ref(&seen.path[..end]).or_default();
@@ -174,18 +181,19 @@ impl Sizes {
             writeln!(out, "{znodes:>12} {bytes:>14}  below {}", plain(path))?;
         }
         if forbidden > 0 {
-            writeln!(out, "{forbidden} znodes could not be looked at: log in as super to see all")?;
+            writeln!(out, "{forbidden} znodes could not be read because of their ACLs: authenticate as the super \
+                 user to include them")?;
         }
         let mark = |size: u64| match size > args.max_buffer {
-            true => "  too long",
-            false if is_near(size, args.max_buffer) => "  nearly too long",
+            true => "  exceeds jute.maxbuffer",
+            false if is_near(size, args.max_buffer) => "  close to jute.maxbuffer",
             false => "",
         };
-        writeln!(out, "\nlargest data; jute.maxbuffer is {}:", args.max_buffer)?;
+        writeln!(out, "\nlargest znodes by data size in bytes (jute.maxbuffer is {}):", args.max_buffer)?;
         for (size, path) in &self.data {
             writeln!(out, "{size:>27}  {}{}", plain(path), mark(*size))?;
         }
-        writeln!(out, "\nlongest lists of children, as an answer:")?;
+        writeln!(out, "\nlongest lists of children (number of children, reply size in bytes):")?;
         for (path, list) in lists {
             let size = list.answer();
             writeln!(out, "{:>12} {size:>14}  {}{}", list.count, plain(path), mark(size))?;
@@ -234,7 +242,7 @@ mod tests {
         let sizes = sizes("/a", 1, 9, &of_a);
         let rows = largest(&sizes.below, 9, |b| b.bytes);
         assert_eq!(rows, [("/a/b", Usage { znodes: 2, bytes: 101 })]);
-        assert!(!sizes.children.contains_key("/"), "its parent is not looked at");
+        assert!(!sizes.children.contains_key("/"), "the parent of the subtree is not counted");
     }
 
     #[test]

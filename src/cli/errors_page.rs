@@ -1,11 +1,12 @@
-//! `docs/errors.md`: messages of errors with their cures, made from the code itself.
+//! Generates `docs/errors.md`, the list of error messages and their remedies, and tests that the committed
+//! page is up to date.
 //!
-//! Codes come from their tables. Messages come from the sources: those that are made together with a cure of their
-//! own. `{...}` stands for what is filled in.
+//! Exit codes, error codes and reason codes come from their tables in the code. Messages are extracted from
+//! the source text, by searching for calls that take both a message and a remedy. Placeholders such as
+//! `{path}` are copied to the page unchanged.
 //!
-//! # Invariants
-//!
-//! * The committed page is what this module makes. A message that reaches its maker through a tuple is not found.
+//! The search only follows string literals and plain `let` bindings. It misses a message that is passed to
+//! the call through a tuple.
 
 use super::doctor::codes::Doc;
 use crate::auth::reason::Reason;
@@ -14,7 +15,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-/// Who makes a message with a cure of its own: which argument says what is wrong, and which what to do.
+/// The calls that take a message and a remedy. Each entry has the text to search for, the index of the
+/// message argument, and the index of the remedy argument.
 const MAKERS: &[(&str, usize, usize)] = &[
     ("StorageError::directory(", 0, 1),
     ("StorageError::epochs(", 0, 1),
@@ -22,58 +24,62 @@ const MAKERS: &[(&str, usize, usize)] = &[
     ("findings.warn(", 2, 3),
 ];
 
-/// What messages of a kind look like, and what is done about all of them.
+/// General classes of messages, each with the remedy that applies to the whole class.
 const KINDS: &[(&str, &str)] = &[
     (
-        "`cannot <do something>` with a path and what the system says",
-        "free space, give access, correct the path, or check the disk (`dmesg`)",
+        "`cannot <do something>`, followed by a path and an error from the operating system",
+        "free some disk space, grant access, correct the path, or check the disk (`dmesg`)",
     ),
     (
-        "`disk:` and what is damaged in which file",
-        "[a damaged member](damaged-members.md) learns it anew; otherwise restore [a backup](backup.md)",
+        "`disk:`, followed by a description of the damage and the file that it is in",
+        "[a damaged member](damaged-members.md) can fetch the data from the leader again; otherwise \
+         restore [a backup](backup.md)",
     ),
-    ("`refused:` with `reason=`", "the cure of that reason, see above"),
-    ("`bug:`", "report it with the log of the server"),
-    ("anything else", "the message itself says what to do, behind a colon or a semicolon"),
+    ("`refused:` with `reason=`", "see the remedy for that reason in the table above"),
+    ("`bug:`", "report the bug, and include the server's log"),
+    ("anything else", "the message itself says what to do, after a colon or a semicolon"),
 ];
 
-/// The whole page.
+/// Returns the complete page as Markdown.
 fn page() -> String {
     let mut out = String::from(
-        "# Errors and their cures\n\nMade from the code by its tests (`OXKEEPER_WRITE_DOCS=1 cargo test --lib errors_page`). \
-         Many messages begin with their culprit: client, peer, disk, config, refused or bug. `{}` stands for what is \
-         filled in. `oxkeeper doctor` finds the causes of most refused logins by itself. The tables of messages are \
-         a selection and show one cure each; the message itself names the one that applies.\n",
+        "# Errors and their remedies\n\nThis page is generated from the code (`OXKEEPER_WRITE_DOCS=1 \
+         cargo test --lib errors_page`). Many messages begin with a prefix that names the source of the \
+         problem: client, peer, disk, config, refused or bug. `{}` marks a value that is filled in at \
+         run time. `oxkeeper doctor` can diagnose most authentication failures automatically. The \
+         message tables are not exhaustive and show one remedy per message; the actual message gives \
+         the remedy that applies.\n",
     );
     let row = |out: &mut String, cells: &[&str]| {
         let cells: Vec<String> = cells.iter().map(|text| cell(text)).collect();
         let _ = writeln!(out, "| {} |", cells.join(" | "));
     };
-    out += "\n## Exit codes\n\n| code | meaning | cure |\n|---|---|---|\n";
+    out += "\n## Exit codes\n\n| code | meaning | remedy |\n|---|---|---|\n";
     for code in ExitCode::ALL {
         let (meaning, cure) = code.explained();
         row(&mut out, &[&code.number().to_string(), meaning, cure]);
     }
-    out += "\nThese are the codes of `serve`. `check` and `doctor` tell theirs with `--help`.\n";
-    out += "\n## What clients get\n\n| code | name | meaning | cure |\n|---|---|---|---|\n";
+    out += "\nThese are the exit codes of `serve`. For those of `check` and `doctor`, see their `--help`.\n";
+    out += "\n## Error codes returned to clients\n\n| code | name | meaning | remedy |\n|---|---|---|---|\n";
     for code in error::ALL {
         let (meaning, cure) = code.explained();
         row(&mut out, &[&code.number().to_string(), &format!("{code:?}"), meaning, cure]);
     }
-    out += "\n## Reasons of refusals\n\nIn the log (`reason=`); on client ports also in the audit log and in metrics. `ACL_DENIED` is `doctor`'s alone.\n\n";
-    out += "| reason | cause | cure |\n|---|---|---|\n";
+    out += "\n## Reasons for refusals\n\nThese codes appear in the log as `reason=`. For client ports, \
+         they also appear in the audit log and in metrics. Only `doctor` reports `ACL_DENIED`.\n\n";
+    out += "| reason | cause | remedy |\n|---|---|---|\n";
     for reason in Reason::ALL {
         row(&mut out, &[&format!("`{}`", reason.code()), reason.cause(), reason.cure()]);
     }
-    out += "\n## What doctor finds\n\n| code | cause | cure |\n|---|---|---|\n";
+    out += "\n## Findings of doctor\n\n| code | cause | remedy |\n|---|---|---|\n";
     for doc in Doc::ALL {
         let (code, cause, cure) = doc.text();
         row(&mut out, &[&format!("`{code}`"), cause, cure]);
     }
-    out += "\n## Kinds of messages\n\n| message | cure |\n|---|---|\n";
+    out += "\n## Kinds of messages\n\n| message | remedy |\n|---|---|\n";
     KINDS.iter().for_each(|(message, cure)| row(&mut out, &[message, cure]));
     for (module, messages) in messages() {
-        let _ = write!(out, "\n## Messages of {module}\n\n| message | cure |\n|---|---|\n");
+        let _ = write!(out, "\n## Messages of {module}\n\n| message | remedy |\n|---|---|\n");
         for (message, cure) in messages {
             row(&mut out, &[&message, &cure]);
         }
@@ -81,7 +87,8 @@ fn page() -> String {
     out
 }
 
-/// Text that Markdown shows as it is: outside of backticks it would take `<path>` for a tag.
+/// Escapes text for a Markdown table cell. Outside of backticks, Markdown would otherwise treat `<path>` as
+/// an HTML tag.
 fn cell(text: &str) -> String {
     let escaped = |(n, part): (usize, &str)| match n % 2 {
         0 => part.replace('\\', "\\\\").replace('<', "\\<"),
@@ -91,7 +98,7 @@ fn cell(text: &str) -> String {
     parts.join("`").replace('|', "\\|").replace('\n', " ")
 }
 
-/// Messages with their cures, by module.
+/// Returns the messages and their remedies, grouped by top-level module.
 fn messages() -> BTreeMap<String, BTreeMap<String, String>> {
     let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut files = Vec::new();
@@ -106,6 +113,7 @@ fn messages() -> BTreeMap<String, BTreeMap<String, String>> {
         let found = modules.entry(module).or_default();
         for (maker, what, cure) in MAKERS {
             for (at, _) in text.match_indices(maker) {
+                // Skip matches that are only the end of a longer name or path.
                 if text[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':') {
                     continue;
                 }
@@ -117,6 +125,7 @@ fn messages() -> BTreeMap<String, BTreeMap<String, String>> {
     modules
 }
 
+/// Adds the source files under `dir` to `files`, except for tests and this file.
 fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -129,6 +138,8 @@ fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
+/// Extracts the messages and the remedy from the call at offset `at` of `text`, and adds them to `found`.
+/// `what` and `cure` are the indexes of those arguments.
 fn message(
     text: &str,
     at: usize,
@@ -148,7 +159,7 @@ fn message(
     }
 }
 
-/// Bytes of the literal that a text begins with, quotes included.
+/// Returns the length in bytes of the string literal at the start of `text`, including its quotes.
 fn literal_len(text: &str) -> usize {
     let mut escaped = false;
     for (i, c) in text.char_indices().skip(1) {
@@ -162,7 +173,7 @@ fn literal_len(text: &str) -> usize {
     text.len()
 }
 
-/// The arguments of a call whose parenthesis is open.
+/// Splits the arguments of a call. `text` starts directly after the opening parenthesis.
 fn arguments(text: &str) -> Vec<String> {
     let (mut args, mut arg, mut depth, mut i) = (Vec::new(), String::new(), 0usize, 0);
     while let Some(c) = text[i..].chars().next() {
@@ -183,14 +194,14 @@ fn arguments(text: &str) -> Vec<String> {
     args
 }
 
-/// The literals of an expression, as they are printed.
+/// Returns the string literals in an expression, unescaped as they would be printed.
 fn literals(expression: &str) -> Vec<String> {
     let (mut found, mut i) = (Vec::new(), 0);
     while let Some(at) = expression[i..].find('"') {
         let len = literal_len(&expression[i + at..]);
         let body = &expression[i + at + 1..i + at + len.max(2) - 1];
         let mut text = String::new();
-        // A literal goes on over lines behind a backslash.
+        // A backslash at the end of a line continues the literal on the next line, without its indentation.
         for part in body.split("\\\n") {
             text += if text.is_empty() { part } else { part.trim_start() };
         }
@@ -200,14 +211,15 @@ fn literals(expression: &str) -> Vec<String> {
     found
 }
 
-/// The literals of an argument; where it is a name, those of its last `let` before.
+/// Returns the string literals in an argument. If the argument is a variable, returns those in the last `let`
+/// that binds it before offset `at`.
 fn resolve(text: &str, at: usize, arg: &str) -> Vec<String> {
     let direct = literals(arg);
     if !direct.is_empty() {
         return direct;
     }
     if arg.contains(".to_string()") {
-        return Vec::new(); // the text of another error, which stands for itself
+        return Vec::new(); // The text of another error, which has no literal here.
     }
     let name: String = arg
         .trim()
@@ -215,7 +227,7 @@ fn resolve(text: &str, at: usize, arg: &str) -> Vec<String> {
         .chars()
         .take_while(|c| c.is_ascii_alphanumeric() || *c == '_')
         .collect();
-    // A name of another function is another one.
+    // Search only the enclosing function. The same name in another function is a different variable.
     let function = [" fn ", "\nfn "].iter().filter_map(|f| text[..at].rfind(f)).max().unwrap_or(0);
     let before = &text[function..at];
     let place =
@@ -223,7 +235,7 @@ fn resolve(text: &str, at: usize, arg: &str) -> Vec<String> {
     match place {
         Some(place) if !name.is_empty() => {
             let rest = &before[place..];
-            // Up to the end of the statement, literals with semicolons among it.
+            // Find the semicolon that ends the statement, skipping any inside string literals.
             let mut i = 0;
             while let Some(c) = rest[i..].chars().next().filter(|c| *c != ';') {
                 i += if c == '"' { literal_len(&rest[i..]) } else { c.len_utf8() };

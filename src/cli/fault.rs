@@ -1,8 +1,7 @@
-//! Why a command that works on files, archives and ensembles ended early: one type, one way to say it.
+//! The error type shared by the commands that work on data directories, archives and running ensembles.
 //!
-//! # Invariants
-//!
-//! * A text names culprit, cause and cure; bytes from outside are escaped in it.
+//! Each message should say where the problem is, what caused it and how to fix it. Untrusted text must be
+//! escaped with [`sanitize`] before it goes into a message.
 
 use crate::client::ClientError;
 use crate::config::EXIT_BAD_CONFIG;
@@ -13,46 +12,48 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
-/// What an archive has wrong, and where.
+/// A problem in an archive, and its location.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Flaw {
-    /// The member, or what else of the archive.
+    /// The name of the affected file in the archive, or a description of another part, such as the
+    /// end-of-archive marker.
     pub member: String,
-    /// First byte of the member that is wrong or missing.
+    /// Offset of the first byte that is wrong or missing.
     pub offset: u64,
-    /// What is wrong.
+    /// A description of the problem.
     pub what: String,
 }
 
-/// Why a command ended early.
+/// The reason why a command failed.
 #[derive(Debug)]
 pub enum Fault {
-    /// A data directory.
+    /// A file or data directory could not be read or written, or is damaged.
     Storage(StorageError),
-    /// An archive is not as it was written.
+    /// An archive is truncated, modified or otherwise invalid.
     Archive(Flaw),
-    /// What was asked for makes no sense: what, and what would.
+    /// The invocation is invalid. The text says what is wrong and what is expected instead.
     Usage(String),
-    /// A rule said no: cause and cure.
+    /// The invocation is valid, but the command will not carry it out. The text gives the cause and the
+    /// remedy.
     Refused(String),
-    /// A running ensemble.
+    /// Connecting to a running ensemble, or a request to it, failed.
     Client(ClientError),
-    /// Nobody reads what is printed any more.
+    /// Writing the output failed, usually because the reader closed the pipe.
     Output(io::Error),
 }
 
 impl Fault {
-    /// The archive is not as it was written.
+    /// Creates the error for a problem at `offset` in the archive file `member`.
     pub fn archive(member: &str, offset: u64, what: impl Into<String>) -> Fault {
         Fault::Archive(Flaw { member: plain(member), offset, what: what.into() })
     }
 
-    /// The medium answered with an error.
+    /// Creates the error for a failed file operation. `doing` starts the message, as in "cannot read".
     pub fn io(doing: &str, path: &Path, e: &io::Error) -> Fault {
         Fault::Storage(StorageError::io(doing, path, e))
     }
 
-    /// The exit code of a command that ends so: 2 for a wrong usage, else `failed`.
+    /// Returns the exit status for this error: 2 for a usage error, and `failed` for any other.
     pub fn exit_code(&self, failed: i32) -> i32 {
         match self {
             Fault::Usage(_) => EXIT_BAD_CONFIG,
@@ -60,9 +61,10 @@ impl Fault {
         }
     }
 
-    /// Says it on standard error and returns the exit code.
+    /// Prints the error to standard error and returns the exit status.
     pub fn report(&self, command: &str, failed: i32) -> i32 {
         match self {
+            // The reader has stopped reading (`| head`), which is not worth a message.
             Fault::Output(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
             other => eprintln!("oxkeeper {command}: {other}"),
         }
@@ -76,8 +78,8 @@ impl fmt::Display for Fault {
             Fault::Storage(e) => e.fmt(f),
             Fault::Archive(flaw) => write!(
                 f,
-                "{}: the archive is not as it was written: {} (member {}, offset {}). Cure: take another copy of \
-                 it, or another backup; nothing was written",
+                "{}: the archive failed verification: {} (in {}, offset {}). Remedy: use another copy \
+                 of the archive, or another backup; nothing was written",
                 Culprit::Disk,
                 flaw.what,
                 flaw.member,
@@ -86,7 +88,7 @@ impl fmt::Display for Fault {
             Fault::Usage(what) => f.write_str(what),
             Fault::Refused(what) => write!(f, "{}: {what}", Culprit::Refused),
             Fault::Client(e) => e.fmt(f),
-            Fault::Output(e) => write!(f, "cannot print: {e}"),
+            Fault::Output(e) => write!(f, "cannot write the output: {e}"),
         }
     }
 }
@@ -111,7 +113,7 @@ impl From<io::Error> for Fault {
     }
 }
 
-/// A text from outside, escaped and cut.
+/// Truncates and escapes untrusted text so that it can be quoted in a message.
 pub fn plain(text: &str) -> String {
     text.chars().take(QUOTED_INPUT).flat_map(char::escape_debug).collect()
 }

@@ -1,9 +1,10 @@
-//! `oxkeeper generate`: man pages and shell completions, out of the command line itself. What packages ship is made
-//! by the binary that they ship, so that it cannot be out of date.
+//! `oxkeeper generate`: writes man pages and shell completions from the clap definition of the command line.
+//!
+//! Packages generate these files with the binary that they ship, so the files cannot be out of date.
 //!
 //! # Invariants
 //!
-//! * The same binary writes the same bytes.
+//! * The output is reproducible: the same binary always writes the same bytes.
 
 use std::fs;
 use std::io;
@@ -22,21 +23,21 @@ pub struct GenerateArgs {
 
 #[derive(Debug, Clone, Subcommand)]
 enum What {
-    /// oxkeeper.1 and a page a command
+    /// Write oxkeeper.1 and one man page for each command
     Man {
-        /// Where; must exist
+        /// The output directory, which must exist
         directory: PathBuf,
     },
-    /// For bash, zsh, fish and others
+    /// Write a completion script for bash, zsh, fish or another shell
     Completions {
-        /// Which shell
+        /// The shell to write completions for
         shell: Shell,
-        /// Where; must exist
+        /// The output directory, which must exist
         directory: PathBuf,
     },
 }
 
-/// Runs `oxkeeper generate` for `command`; returns the exit code.
+/// Runs `oxkeeper generate` for the command line that `command` defines, and returns the exit status.
 pub fn run(args: &GenerateArgs, command: Command) -> i32 {
     let done = match &args.what {
         What::Man { directory } => man(command, directory),
@@ -48,13 +49,13 @@ pub fn run(args: &GenerateArgs, command: Command) -> i32 {
     match done {
         Ok(()) => 0,
         Err(e) => {
-            eprintln!("oxkeeper generate: {e}; name a directory that is there and writable");
+            eprintln!("oxkeeper generate: {e}; check that the directory exists and is writable");
             1
         }
     }
 }
 
-/// A page of everything, and one a visible command.
+/// Writes the main man page, and one page for each subcommand that is not hidden.
 fn man(command: Command, directory: &Path) -> io::Result<()> {
     let version = env!("CARGO_PKG_VERSION");
     let mut command = command.disable_help_subcommand(true).version(version);
@@ -68,7 +69,8 @@ fn man(command: Command, directory: &Path) -> io::Result<()> {
 }
 
 fn page(command: Command, directory: &Path, name: &str) -> io::Result<()> {
-    // A page's name is one word, and clap wants it for as long as the program runs.
+    // The page is named with a single word, such as `oxkeeper-check`. clap requires a `'static` string for
+    // the name, so it is leaked.
     let leaked: &'static str = Box::leak(name.to_owned().into_boxed_str());
     let man = Man::new(command.name(leaked))
         .title(name)

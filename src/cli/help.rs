@@ -1,4 +1,5 @@
-//! The top-level `--help`, which groups the commands by task. clap can only list them under one heading.
+//! The top-level `--help`, which groups the commands by task. On its own, clap lists all commands under one
+//! heading.
 
 use std::fmt::Write as _;
 
@@ -12,7 +13,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Backup and repair", &["backup", "restore", "fsck", "dump", "txnlog", "purge"]),
 ];
 
-/// Gives `command` a help text with grouped sub-commands.
+/// Returns `command` with a help template that lists its subcommands in groups.
 pub(super) fn grouped(command: Command) -> Command {
     let mut sections = String::new();
     for (group, names) in GROUPS {
@@ -50,7 +51,7 @@ mod tests {
     use super::*;
     use crate::cli::CommandLine;
 
-    /// The visible commands below `parent` at any depth, each with the words that invoke it.
+    /// Returns the visible subcommands of `parent` at any depth, each with the command line that invokes it.
     fn descendants<'a>(parent: &'a Command, path: &str) -> Vec<(String, &'a Command)> {
         let mut all = Vec::new();
         for command in parent.get_subcommands().filter(|command| !command.is_hide_set()) {

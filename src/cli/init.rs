@@ -1,13 +1,13 @@
 //! `oxkeeper init`: prepares data directories, as `zkServer-initialize.sh` does.
 //!
-//! Creates `version-2` in the data directory and in the log directory, writes `myid`,
-//! and leaves the `initialize` file that lets an empty database count as a valid one
-//! when `db.autocreate` is off.
+//! The command creates `version-2` in the data directory and in the log directory, and writes `myid`. It also
+//! creates the `initialize` file, which allows the server to start with an empty database when
+//! `db.autocreate` is off.
 //!
 //! # Invariants
 //!
-//! * Without `--force`, directories that hold a database are never touched.
-//! * What was written is synced, with its directory, before success is reported.
+//! * Without `--force`, a directory that contains a database is never modified.
+//! * Every new file and its directory are synced before the command reports success.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -29,18 +29,18 @@ pub struct InitArgs {
     /// The server's zoo.cfg [default: $ZOOCFGDIR/$ZOOCFG, or conf/zoo.cfg]
     #[arg(long = "config", alias = "configfile", value_name = "ZOO_CFG")]
     pub configfile: Option<PathBuf>,
-    /// Write this server's id into myid (1 to 255)
+    /// The id of this server (1 to 255), to be written to the myid file
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=i64::MAX as u64))]
     pub myid: Option<u64>,
-    /// Delete an existing database
+    /// Delete the existing database, if there is one
     #[arg(long)]
     pub force: bool,
 }
 
-/// Exit code of a refusal, as of the script.
+/// Exit status on failure, the same as that of `zkServer-initialize.sh`.
 const REFUSED: i32 = 1;
 
-/// Runs `oxkeeper init`; returns the exit code.
+/// Runs `oxkeeper init` and returns the exit status.
 pub fn run(args: &InitArgs) -> i32 {
     let config = args.configfile.clone().unwrap_or_else(|| default_config(&|name| std::env::var_os(name)));
     match initialize(&config, args, &mut output::stdout()) {
@@ -52,7 +52,8 @@ pub fn run(args: &InitArgs) -> i32 {
     }
 }
 
-/// Where the scripts look for the configuration.
+/// Returns the path at which ZooKeeper's scripts look for the configuration. `variable` looks up an
+/// environment variable.
 fn default_config(variable: &dyn Fn(&str) -> Option<OsString>) -> PathBuf {
     let or = |name, other: &str| variable(name).unwrap_or_else(|| OsString::from(other));
     Path::new(&or("ZOOCFGDIR", "conf")).join(or("ZOOCFG", "zoo.cfg"))
@@ -80,7 +81,7 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
         Some(id) => {
             say(format!("Using myid of {id}"))?;
             if !(1..=255).contains(&id) {
-                say(format!("{id} is outside of 1 to 255; TTL nodes need an id of at most 254"))?;
+                say(format!("{id} is outside the range 1 to 255; note that TTL nodes require an id of at most 254"))?;
             }
             write_synced(&data, "myid", &format!("{id}\n"))?;
         }
@@ -89,14 +90,15 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
             data.join("myid").display()
         ))?,
     }
-    // Java looks for it beside the log, its script puts it beside the snapshots.
+    // The ZooKeeper server looks for this file in `dataLogDir`, but its script creates it in `dataDir`.
+    // Create it in both.
     for directory in both(&data, &log) {
         write_synced(directory, "initialize", "")?;
     }
     Ok(())
 }
 
-/// The directories, each once.
+/// Returns the data directory and the log directory, or only one path if they are the same.
 fn both<'a>(data: &'a Path, log: &'a Path) -> impl Iterator<Item = &'a Path> {
     std::iter::once(data).chain((log != data).then_some(log))
 }
@@ -110,7 +112,7 @@ fn refuse_existing(directory: &Path, what: &str) -> Result<(), String> {
     Err(format!("ZooKeeper {what} directory already exists at {shown} {cure}"))
 }
 
-/// Removes what an earlier server left and creates an empty `version-2`.
+/// Removes any existing `myid` and `version-2` from the directory, and creates an empty `version-2`.
 fn prepare(directory: &Path) -> io::Result<()> {
     let gone = |result: io::Result<()>| match result {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
@@ -137,7 +139,8 @@ fn write_synced(directory: &Path, name: &str, text: &str) -> Result<(), String> 
 mod tests {
     use super::*;
 
-    /// Runs in a directory with a zoo.cfg whose directories are `data` and `log` of it.
+    /// Runs `init` with a zoo.cfg in `folder` that uses the subdirectories `data` and `log`. Returns the
+    /// result and the output.
     fn init(folder: &Path, args: &InitArgs) -> (Result<(), String>, String) {
         let shown = folder.display();
         let zoo = format!(

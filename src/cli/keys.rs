@@ -1,4 +1,4 @@
-//! `oxkeeper keys`: the reference of configuration keys.
+//! `oxkeeper keys`: prints the reference for the configuration keys.
 
 use std::io::Write as _;
 
@@ -15,11 +15,11 @@ use crate::config::describe;
   oxkeeper keys
   oxkeeper keys ssl.quorum")]
 pub struct KeysArgs {
-    /// Show only the keys whose names contain this text, in upper or lower case
+    /// Show only the keys whose names contain this text, ignoring case
     text: Option<String>,
 }
 
-/// Runs `oxkeeper keys`; returns the exit code.
+/// Runs `oxkeeper keys` and returns the exit status.
 pub fn run(args: &KeysArgs) -> i32 {
     let part = args.text.as_deref().unwrap_or_default();
     let text = describe::text(part);
@@ -27,7 +27,7 @@ pub fn run(args: &KeysArgs) -> i32 {
         eprintln!("oxkeeper keys: no key contains {part:?}");
         return 1;
     }
-    // The reader may close the pipe before the end.
+    // Write errors are ignored, because the reader may close the pipe early (`| head`).
     let _ = output::stdout().write_all(text.as_bytes());
     0
 }

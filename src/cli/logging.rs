@@ -1,11 +1,10 @@
-//! The file of `oxkeeper serve --logging`: how and where a server logs, beside zoo.cfg.
+//! Parses the file given to `oxkeeper serve --logging`, which configures logging separately from zoo.cfg.
 //!
-//! `key=value` lines: `level`, `format` (text, journal or json), `file`, `fileSizeMB`, `fileCount`. What the
-//! command line or the environment says wins. At SIGHUP the level is taken over, everything else at a start.
+//! The file has `key=value` lines with the keys `level`, `format` (`text`, `journal` or `json`), `file`,
+//! `fileSizeMB` and `fileCount`. Command-line flags and `OXKEEPER_LOG` take precedence over it. SIGHUP
+//! reloads the level; all other keys take effect at the next start.
 //!
-//! # Invariants
-//!
-//! * An unknown key or a wrong value is an error with its line, never passed over.
+//! An unknown key or an invalid value is never ignored. It is reported as an error with its line number.
 
 use std::path::{Path, PathBuf};
 
@@ -19,32 +18,33 @@ use crate::os::log::Format;
 
 use super::configuration::OnDisk;
 
-/// What the file says.
+/// The settings in the logging file. A key that is absent or empty is `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Logging {
-    /// `level`.
+    /// `level`: the log level, optionally with levels for individual targets.
     pub level: Option<String>,
-    /// `format`.
+    /// `format`: the format of log lines.
     pub format: Option<Format>,
-    /// `file`.
+    /// `file`: the file to log to instead of standard error.
     pub file: Option<PathBuf>,
-    /// `fileSizeMB`, at least 1.
+    /// `fileSizeMB`: the size in MiB at which the log file is rotated, at least 1.
     pub file_size: Option<u64>,
-    /// `fileCount`.
+    /// `fileCount`: the number of rotated files to keep.
     pub file_count: Option<u32>,
 }
 
-/// Reads the file.
+/// Reads and parses the logging file at `path`.
 ///
 /// # Errors
 ///
-/// One sentence with file, line and cure.
+/// Fails if the file cannot be read or is invalid. The message gives the file, the line if there is one, and
+/// the remedy.
 pub fn read(path: &Path) -> Result<Logging, String> {
     let shown = path.display();
     let bytes = OnDisk
         .read(path, CONFIG_MAX_BYTES)
-        .map_err(|e| format!("{shown}: {e}; make it readable for the user the server runs as"))?
-        .ok_or_else(|| format!("{shown}: there is no such file; correct --logging"))?;
+        .map_err(|e| format!("{shown}: {e}; make it readable by the user that the server runs as"))?
+        .ok_or_else(|| format!("{shown}: no such file; correct the path given to --logging"))?;
     let entries = parse_properties(&bytes).map_err(|bad| {
         let (what, remedy) = bad.explain();
         format!("{shown}: {what}; {remedy}")
@@ -65,17 +65,17 @@ impl Logging {
             "level" => self.level = Some(value.to_owned()),
             "format" => {
                 let format = Format::from_str(value, true);
-                self.format = Some(format.map_err(|_| wrong("give text, journal or json"))?);
+                self.format = Some(format.map_err(|_| wrong("expected text, journal or json"))?);
             }
             "file" => self.file = Some(PathBuf::from(value)),
             "fileSizeMB" => {
                 let size = value.parse().ok().filter(|&size| size > 0);
-                self.file_size = Some(size.ok_or_else(|| wrong("give a number from 1"))?);
+                self.file_size = Some(size.ok_or_else(|| wrong("expected a whole number of at least 1"))?);
             }
-            "fileCount" => self.file_count = Some(value.parse().map_err(|_| wrong("give a number"))?),
+            "fileCount" => self.file_count = Some(value.parse().map_err(|_| wrong("expected a whole number of 0 or more"))?),
             _ => {
                 return Err(format!(
-                    "{} is no key of this file: it has level, format, file, fileSizeMB and fileCount",
+                    "unknown key {}; the valid keys are level, format, file, fileSizeMB and fileCount",
                     key.escape_debug()
                 ));
             }

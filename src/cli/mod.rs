@@ -1,14 +1,13 @@
 //! The command line: `oxkeeper <command> …`.
 //!
-//! A command is a file of this module with its arguments and `pub fn run(..) -> i32`, the
-//! exit code, and one variant of [`Command`] here. Commands whose flags are ZooKeeper's
-//! own (`-server host:port`) take their words raw: see [`Raw`].
+//! Each command is a submodule that defines its arguments and a `run` function, which returns the exit
+//! status. It also has a variant in the `Command` enum below. Commands that accept ZooKeeper's own flags,
+//! such as `-server host:port`, parse their arguments themselves: see [`RawArgs`].
 //!
-//! # Invariants
-//!
-//! * A wrong invocation ends with 2, ZooKeeper's `INVALID_INVOCATION`; help and version with 0.
+//! An invalid invocation exits with status 2, which is ZooKeeper's `INVALID_INVOCATION`. `--help` and
+//! `--version` exit with status 0.
 
-// First, so that its macros are in scope in the modules below.
+// This module must be declared first, so that its macros are in scope in the modules below.
 #[macro_use]
 pub mod output;
 
@@ -58,16 +57,16 @@ use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::types::version::LONG_VERSION;
 
-/// Words that a command parses by itself, flags with one dash among them.
+/// Arguments that clap passes through unparsed, for commands that accept ZooKeeper's single-dash flags.
 #[derive(Debug, Clone, Args)]
 #[command(disable_help_flag = true)]
 pub struct Raw {
-    /// The command's own options and arguments
+    /// Options and arguments of the command
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub words: Vec<String>,
 }
 
-/// A coordination server: drop-in replacement for Apache ZooKeeper
+/// A coordination server and drop-in replacement for Apache ZooKeeper
 #[derive(Debug, Parser)]
 #[command(name = "oxkeeper", version, long_version = LONG_VERSION, propagate_version = false)]
 struct CommandLine {
@@ -75,7 +74,7 @@ struct CommandLine {
     command: Command,
 }
 
-/// What can be done.
+/// The subcommands of `oxkeeper`.
 #[derive(Debug, Subcommand)]
 enum Command {
     Acl(Box<acl::AclArgs>),
@@ -84,8 +83,8 @@ enum Command {
     Check(Box<check::CheckArgs>),
     /// Run a server that is configured by environment variables
     ///
-    /// This is the entry point of the container image. It also accepts zkServer.sh start-foreground, zkServer.sh
-    /// status and zkCli.sh as arguments.
+    /// This is the entry point of the container image. Its arguments can also be one of these ZooKeeper
+    /// commands: "zkServer.sh start-foreground", "zkServer.sh status" or "zkCli.sh".
     #[command(after_help = "Examples:
   oxkeeper container
   oxkeeper container zkServer.sh status")]
@@ -102,8 +101,8 @@ enum Command {
     Promote(promote::PromoteArgs),
     /// Delete old snapshots and transaction logs
     ///
-    /// Takes the arguments of zkCleanup.sh: dataLogDir [snapDir] -n COUNT. COUNT is the number of snapshots to
-    /// keep, at least 3.
+    /// Takes the same arguments as zkCleanup.sh: `dataLogDir [snapDir] -n COUNT`. COUNT is the number of
+    /// snapshots to keep, and must be at least 3.
     #[command(after_help = "Examples:
   oxkeeper purge /var/lib/oxkeeper -n 5")]
     Purge(Raw),
@@ -113,16 +112,21 @@ enum Command {
     Setup(setup::SetupArgs),
     /// Read and change znodes with the commands of zkCli.sh
     ///
-    /// oxkeeper shell --help lists its options and commands.
+    /// Run "oxkeeper shell --help" for a list of its options and commands.
     #[command(after_help = shell::EXAMPLES)]
     Shell(Raw),
     Status(Box<status::StatusArgs>),
     Transfer(transfer::TransferArgs),
     /// Print, repair or truncate a transaction log
     ///
-    /// Takes the options of zkTxnLogToolkit.sh. -d prints the log, which is the default. -r recomputes wrong
-    /// checksums into FILE.fixed, with -y to skip the questions and -v to print every entry. -c -z ZXID copies the
-    /// log up to that zxid.
+    /// Takes the same options as zkTxnLogToolkit.sh. The original file is never changed.
+    ///
+    /// -d prints the log. This is the default.
+    ///
+    /// -r writes a copy named FILE.fixed in which wrong checksums are recomputed. Add -y to repair without
+    /// asking for confirmation, and -v to print every entry.
+    ///
+    /// -c -z ZXID writes a copy that ends with that zxid.
     #[command(after_help = "Examples:
   oxkeeper txnlog version-2/log.100000001
   oxkeeper txnlog -c -z 0x1000000ff version-2/log.100000001")]
@@ -132,6 +136,7 @@ enum Command {
 impl Command {
     fn run(&self) -> i32 {
         match self {
+            // clap does not handle `--help` for commands with raw arguments, so it is handled here.
             Command::Container(raw) if raw.words == ["--help"] => print_help("container"),
             Command::Purge(raw) if raw.words == ["--help"] => print_help("purge"),
             Command::Txnlog(raw) if raw.words == ["--help"] => print_help("txnlog"),
@@ -162,14 +167,16 @@ impl Command {
     }
 }
 
-/// Prints the help of a command that parses its own arguments; returns the exit code.
+/// Prints the help of a command that parses its own arguments, and returns the exit status.
 fn print_help(name: &str) -> i32 {
     let help = CommandLine::command().try_get_matches_from(["oxkeeper", "help", name]);
     let _ = help.expect_err("clap reports a request for help as an error").print();
     0
 }
 
-/// The words of a call by the name of one of ZooKeeper's scripts: in the container image those are links to this program.
+/// Returns the script name and the arguments if the program was invoked under the name of a ZooKeeper script.
+///
+/// In the container image, those scripts are links to this program.
 fn words_of_script() -> Option<Vec<String>> {
     let mut args = std::env::args_os();
     let program = args.next()?;
@@ -178,7 +185,7 @@ fn words_of_script() -> Option<Vec<String>> {
     container::SCRIPTS.contains(&name).then(|| words.collect())
 }
 
-/// Runs the command that this process was called with; its exit code.
+/// Runs the command given on this process's command line, and returns its exit status.
 pub fn main() -> i32 {
     #[cfg(feature = "mutants")]
     if let Ok(name) = std::env::var("OXKEEPER_MUTANT") {
@@ -191,7 +198,7 @@ pub fn main() -> i32 {
     match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(line) => line.command.run(),
         Err(e) => {
-            let _ = e.print(); // a closed terminal changes nothing about the verdict
+            let _ = e.print(); // A failure to print does not affect the exit status.
             e.exit_code()
         }
     }

@@ -1,10 +1,12 @@
-//! Standard output and standard error of the commands, with control characters escaped.
+//! Standard output and standard error for the commands, with control characters escaped.
 //!
-//! Commands print names, ids and data that clients chose. Everything goes through [`text::escape_lines`] here, so a
-//! command cannot pass an escape sequence on to the terminal by accident. This layer cannot tell a command's own line
-//! feeds from a client's: a value that may contain one also needs [`text::escape`] where it is formatted.
+//! Commands print names, ids and data that clients have chosen. This module passes all output through
+//! [`text::escape_lines`], so a command cannot send an escape sequence to the terminal by accident. Line
+//! feeds are not escaped, because this layer cannot distinguish a command's own line feeds from those in a
+//! client's data. A value that may contain a line feed must therefore also go through [`text::escape`] where
+//! it is formatted.
 //!
-//! The macros below replace those of the standard library in all modules of [`crate::cli`].
+//! The macros below shadow those of the standard library in all modules of [`crate::cli`].
 
 use std::io::{self, IsTerminal as _, Write};
 
@@ -34,33 +36,33 @@ macro_rules! eprintln {
     };
 }
 
-/// Standard output, for text and JSON.
+/// Returns an escaping writer for standard output, for text and JSON.
 pub fn stdout() -> impl Write {
     Escaping(io::stdout().lock())
 }
 
-/// Standard error, for text.
+/// Returns an escaping writer for standard error.
 pub fn stderr() -> impl Write {
     Escaping(io::stderr().lock())
 }
 
-/// Where standard output leads, which decides how the data of a znode is printed.
+/// What standard output is connected to. This determines whether znode data is escaped when it is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Destination {
-    /// A person reads it, so data is escaped like any other value.
+    /// A terminal. Data is escaped like any other value.
     #[default]
     Terminal,
-    /// A pipe or a file. A program reads it, so data is unchanged.
+    /// A pipe or a file. Data is written unchanged, because a program is expected to read it.
     Program,
 }
 
 impl Destination {
-    /// The destination of this process's standard output.
+    /// Returns the destination of this process's standard output.
     pub fn of_stdout() -> Destination {
         if io::stdout().is_terminal() { Destination::Terminal } else { Destination::Program }
     }
 
-    /// Data as part of a line of text. Bytes that are not UTF-8 are replaced, as ZooKeeper's tools do.
+    /// Formats znode data for use in a line of text. Invalid UTF-8 is replaced, as in ZooKeeper's tools.
     pub fn data_text(self, data: &[u8]) -> String {
         let data = String::from_utf8_lossy(data);
         match self {
@@ -69,8 +71,10 @@ impl Destination {
         }
     }
 
-    /// Standard output for output that includes data. A program receives every byte unchanged, so the caller has to
-    /// escape all other values itself.
+    /// Returns a writer for standard output, for commands whose output includes znode data.
+    ///
+    /// For a pipe or a file, the writer passes every byte through unchanged, so the caller must escape all
+    /// other values itself.
     pub fn stdout(self) -> Box<dyn Write> {
         match self {
             Destination::Terminal => Box::new(stdout()),
@@ -79,7 +83,7 @@ impl Destination {
     }
 }
 
-/// Escapes what is written to it. Each write has to consist of whole characters, as those of `write!` do.
+/// A writer that escapes control characters. A write must not split a UTF-8 character; `write!` never does.
 struct Escaping<W>(W);
 
 impl<W: Write> Write for Escaping<W> {

@@ -1,10 +1,16 @@
-//! The state of a data directory or an archive at a transaction, as much of it as is wanted: the znodes that are
-//! asked for are rebuilt, all others only pass by.
+//! Reconstructs the state of a data directory or an archive as of a given transaction, without loading the
+//! whole tree.
+//!
+//! A [`ZnodeSelector`] chooses the znodes to rebuild in memory from the snapshot and the log. All other
+//! znodes are passed to the selector one at a time as the snapshot is read, and are not kept. A command that
+//! needs every znode selects only those that the log changes ([`TouchedPaths`]), because the snapshot already
+//! has the final state of the others.
 //!
 //! # Invariants
 //!
-//! * Memory is that of the znodes that are wanted, not of the tree.
-//! * What is rebuilt is what a server would have: the same transactions applied by the same code.
+//! * Memory use depends on the number of selected znodes, not on the size of the tree.
+//! * The rebuilt znodes are identical to those that a server would have, because the same code applies the
+//!   same transactions.
 
 use super::archive::walk::walk;
 use super::fault::Fault;
@@ -20,22 +26,22 @@ use crate::types::{Acl, Zxid};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::{Bound, ControlFlow};
 
-/// Where a state begins and ends.
+/// The snapshot and the range of transactions from which a state is rebuilt.
 #[derive(Clone, Debug)]
 pub struct Base {
     pub snapshot: SnapshotFile,
-    /// The segments behind it, oldest first.
+    /// The log segments that may contain transactions after the snapshot, oldest first.
     pub logs: Vec<LogFile>,
-    /// The last transaction that counts; `None`: all of them.
+    /// The last transaction to apply, or `None` to apply all of them.
     pub until: Option<Zxid>,
 }
 
 impl Base {
-    /// The newest state of a data directory, whether its server runs or not.
+    /// Returns the range that leads to the newest state of a data directory. The server may be running.
     ///
     /// # Errors
     ///
-    /// The directory cannot be read, or has no whole snapshot.
+    /// Fails if the directory cannot be read or has no valid snapshot.
     pub fn newest<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Base, Fault> {
         let logs = names::logs(disk, &dirs.log())?;
         let mut damage = None;
@@ -45,18 +51,20 @@ impl Base {
                     let logs = names::logs_after(&logs, snapshot.zxid).to_vec();
                     return Ok(Base { snapshot, logs, until: None });
                 }
+                // Fall back to an older snapshot. If none is valid, the damage in the newest one is reported.
                 Err(e) if e.trouble == Trouble::Damage => damage = damage.or(Some(e)),
                 Err(e) => return Err(e.into()),
             }
         }
         let none = || {
-            let what = format!("{} has no whole snapshot", dirs.snap().display());
-            StorageError::directory(what, "name the dataDir of a server, or an archive of oxkeeper backup")
+            let what = format!("{} contains no valid snapshot", dirs.snap().display());
+            StorageError::directory(what, "pass the dataDir of a server, or an archive written by oxkeeper backup")
         };
         Err(damage.unwrap_or_else(none).into())
     }
 }
 
+/// A visitor that discards everything, for reading a snapshot only to validate it.
 struct Nobody;
 
 impl SnapshotVisitor for Nobody {
@@ -69,23 +77,28 @@ impl SnapshotVisitor for Nobody {
     }
 }
 
-/// Says which znodes are wanted (by path, the root's is `/`), and takes those that are not.
+/// Selects the znodes to rebuild in memory, and receives the znodes of the snapshot that it does not select.
+///
+/// Paths are absolute, and the path of the root is `/`.
 pub trait Wanted {
-    /// Shall it be rebuilt? Where it is, all of its ancestors must be.
+    /// Returns whether the znode should be rebuilt. If it is selected, all of its ancestors must be selected
+    /// too.
     fn wants(&self, path: &str) -> bool;
-    /// May a transaction of this path change what is wanted?
+    /// Returns whether a transaction on this path can affect a selected znode.
     fn concerns(&self, path: &str) -> bool;
-    /// A znode that is not wanted, as the snapshot has it.
+    /// Receives a znode that is not selected, in the state that it has in the snapshot.
     fn pass(&mut self, node: &SnapshotNode<'_>, acl: &[Acl]) -> Result<(), String>;
 }
 
-/// Rebuilds what is wanted; the tree and the last transaction that was applied.
+/// Rebuilds the selected znodes from the snapshot and the log. Returns their tree and the zxid that it is
+/// current to.
 pub fn rebuild<D: Disk, W: Wanted>(
     disk: &D,
     base: &Base,
     wanted: &mut W,
     progress: &mut Progress,
 ) -> Result<(Tree, Zxid), Fault> {
+    // A digest covers the whole tree, so it could not be verified on a partial one.
     let config = TreeConfig { digest: false, extended_types: true, ..TreeConfig::default() };
     let mut load = Load { tree: TreeBuilder::new(config), acls: HashMap::new(), wanted, nodes: 0, progress };
     let info = read_snapshot(disk, &base.snapshot, &mut load)?;
@@ -95,6 +108,7 @@ pub fn rebuild<D: Disk, W: Wanted>(
     let (mut last, mut applied) = (info.zxid, 0);
     walk(disk, &base.logs, base.snapshot.zxid, &mut |step| {
         let zxid = step.entry.zxid;
+        // The first segment may also contain transactions that the snapshot already includes.
         if zxid <= base.snapshot.zxid {
             return Ok(ControlFlow::Continue(()));
         }
@@ -114,17 +128,18 @@ pub fn rebuild<D: Disk, W: Wanted>(
     Ok((tree, last))
 }
 
-/// Visits every znode of a tree in memory, parents before children, children by name.
+/// Visits every znode of an in-memory tree, parents before their children, and siblings in order of name.
 ///
 /// # Errors
 ///
-/// Those of `visit`; the first ends it.
+/// Stops at the first error that `visit` returns, and returns it.
 pub fn each<E>(tree: &Tree, visit: &mut dyn FnMut(&str, &NodeView<'_>) -> Result<(), E>) -> Result<(), E> {
     let mut todo = vec![String::from("/")];
     while let Some(path) = todo.pop() {
         let Some(node) = tree.get(&path) else { continue };
         visit(&path, &node)?;
         let mut children: Vec<&str> = node.children().collect();
+        // Sort in reverse, so that the stack yields the children in ascending order.
         children.sort_unstable_by(|a, b| b.cmp(a));
         let above = if path == "/" { "" } else { path.as_str() };
         todo.extend(children.iter().map(|c| format!("{above}/{c}")));
@@ -132,10 +147,11 @@ pub fn each<E>(tree: &Tree, visit: &mut dyn FnMut(&str, &NodeView<'_>) -> Result
     Ok(())
 }
 
-/// The part of a transaction that concerns what is wanted.
+/// Returns the part of a transaction that affects selected znodes, or `None` if the transaction can be
+/// skipped.
 fn filtered<W: Wanted>(record: Record, wanted: &W) -> Option<Record> {
     let txn = match record.txn {
-        // With a failed part nothing of it happened.
+        // A multi with a failed operation has no effect at all.
         Txn::Multi(parts) if parts.iter().any(|p| p.kind == kind::ERROR) => return None,
         Txn::Multi(parts) => {
             let mine: Vec<SubTxn> = parts
@@ -160,7 +176,8 @@ fn filtered<W: Wanted>(record: Record, wanted: &W) -> Option<Record> {
     Some(Record { txn, ..record })
 }
 
-/// The znode of a simple transaction that changes one.
+/// Returns the path of the znode that a transaction changes, or `None` if it is not a change to a single
+/// znode.
 fn path(txn: &Txn) -> Option<&str> {
     match txn {
         Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => Some(&c.path),
@@ -169,6 +186,7 @@ fn path(txn: &Txn) -> Option<&str> {
     }
 }
 
+/// A snapshot visitor that adds the selected znodes to a tree, and passes all others to the selector.
 struct Load<'a, W> {
     tree: TreeBuilder,
     acls: HashMap<i64, Vec<Acl>>,
@@ -194,7 +212,9 @@ impl<W: Wanted> SnapshotVisitor for Load<'_, W> {
             return self.tree.node(node).map_err(|e| e.to_string());
         }
         let open = [Acl::open()];
-        // An id that the table lacks is set by the log: then the znode is wanted, or gives nobody anything.
+        // A fuzzy snapshot can refer to an ACL id that is missing from its ACL table. The log then sets that
+        // ACL, which normally means that the znode is selected and does not get here. If it does, it is
+        // passed on with an empty list.
         let acl = match node.acl {
             crate::tree::OPEN_ACL_ID => &open[..],
             id => self.acls.get(&id).map(Vec::as_slice).unwrap_or_default(),
@@ -203,21 +223,23 @@ impl<W: Wanted> SnapshotVisitor for Load<'_, W> {
     }
 }
 
-/// The znodes that the transactions of a base touch, with all of their ancestors.
+/// The znodes that the transactions in a [`ReplayRange`] change, together with all of their ancestors.
 #[derive(Default)]
 pub struct Touched {
-    /// Ancestors are not stored, because their bytes grow with the square of a path's depth.
+    /// The changed paths. Ancestors are not stored, because their total length grows with the square of a
+    /// path's depth.
     paths: BTreeSet<String>,
-    /// Sessions that ended without a whole list of their znodes (logs of 3.5 and older, very many znodes).
+    /// Sessions whose close transaction does not list all of their ephemerals. Logs of ZooKeeper 3.5 and
+    /// older have no such list, and the list is truncated if a session has very many ephemerals.
     ended: HashSet<i64>,
 }
 
 impl Touched {
-    /// Collects them: memory is that of the log's paths.
+    /// Reads the log and collects the paths that it changes. Memory use is proportional to those paths.
     ///
     /// # Errors
     ///
-    /// The log cannot be read.
+    /// Fails if the log or the snapshot cannot be read.
     pub fn by<D: Disk>(disk: &D, base: &Base) -> Result<Touched, Fault> {
         let mut touched = Touched::default();
         walk(disk, &base.logs, base.snapshot.zxid, &mut |step| {
@@ -233,6 +255,8 @@ impl Touched {
             Ok(ControlFlow::Continue(()))
         })?;
         touched.add("/");
+        // Closing these sessions deleted ephemerals that the log does not list, so look them up in the
+        // snapshot.
         if !touched.ended.is_empty() {
             read_snapshot(disk, &base.snapshot, &mut Ephemerals(&mut touched))?;
         }
@@ -262,11 +286,13 @@ impl Touched {
         }
     }
 
-    /// Whether the znode is touched, or is an ancestor of one that is.
+    /// Returns whether the log changes this znode or one of its descendants.
     pub fn has(&self, path: &str) -> bool {
         if self.paths.contains(path) {
             return true;
         }
+        // The set is sorted, so if any path starts with the prefix, the first path at or after the prefix
+        // does.
         let prefix = if path == "/" { path.to_owned() } else { format!("{path}/") };
         let mut from_prefix =
             self.paths.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
@@ -274,7 +300,8 @@ impl Touched {
     }
 }
 
-/// Finds the znodes of sessions that ended without a list of them.
+/// A snapshot visitor that adds the ephemerals of the sessions in `closed_without_paths` to the changed
+/// paths.
 struct Ephemerals<'t>(&'t mut Touched);
 
 impl SnapshotVisitor for Ephemerals<'_> {
@@ -302,7 +329,7 @@ mod tests {
         assert!(t.ended.is_empty());
         let many = (0..crate::limits::CLOSE_PATHS_BYTES).map(|n| format!("/{n:09}"));
         t.txn(8, &Txn::CloseSession { paths: Some(txn::named(many)) });
-        assert!(t.ended.contains(&8), "a list that was cut short names not all");
+        assert!(t.ended.contains(&8), "a truncated list counts as incomplete");
         for (path, has) in
             [("/", true), ("/a", true), ("/a/b", true), ("/a/b/c", true), ("/e", true), ("/b", false)]
         {

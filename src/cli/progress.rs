@@ -1,8 +1,6 @@
-//! How far a long command has come: one line on standard error, about once a second.
+//! A progress line for long-running commands, updated on standard error about once a second.
 //!
-//! # Invariants
-//!
-//! * Nothing depends on it: a line that cannot be printed changes nothing.
+//! Progress output is best effort. A failure to print it never affects the command.
 
 use crate::os::clock;
 use crate::types::Instant;
@@ -11,26 +9,29 @@ use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 use std::time::Duration;
 
-/// Says how far a long reading has come.
+/// Reports the progress of a long-running operation.
 pub struct Progress {
+    /// The output, or `None` if progress is not shown.
     to: Option<Box<dyn Write>>,
+    /// The name of the file that is being processed.
     what: String,
     said: Instant,
+    /// Whether anything has been printed, in which case the line must be terminated on drop.
     shown: bool,
 }
 
 impl Progress {
-    /// On standard error, whatever that is.
+    /// Reports progress on standard error, even if that is not a terminal.
     pub fn to_stderr() -> Progress {
         Progress::new(Some(Box::new(io::stderr())))
     }
 
-    /// On standard error if somebody sits before it: for commands that run by timers.
+    /// Reports progress only if standard error is a terminal, so that scheduled jobs stay quiet.
     pub fn on_terminal() -> Progress {
         if io::stderr().is_terminal() { Progress::to_stderr() } else { Progress::silent() }
     }
 
-    /// Nowhere.
+    /// Reports nothing.
     pub fn silent() -> Progress {
         Progress::new(None)
     }
@@ -39,20 +40,20 @@ impl Progress {
         Progress { to, what: String::new(), said: clock::mono(), shown: false }
     }
 
-    /// A file begins.
+    /// Starts reporting on `file`, at byte offset `at`.
     pub fn begin(&mut self, file: &Path, at: u64) {
         self.what = file.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
         self.at(at);
     }
 
-    /// So many bytes of the file are done.
+    /// Reports that the current file has been processed up to byte offset `at`.
     pub fn at(&mut self, at: u64) {
         if self.is_due() {
             self.say(format!("{}: {} MiB  ", self.what, at >> 20));
         }
     }
 
-    /// So many of something are done.
+    /// Reports that `done` items have been processed. `what` is their plural name, such as "znodes".
     pub fn count(&mut self, done: u64, what: &str) {
         if self.is_due() {
             self.say(format!("{done} {what}  "));
@@ -67,7 +68,7 @@ impl Progress {
         self.said = clock::mono();
         self.shown = true;
         if let Some(to) = self.to.as_mut() {
-            // Nobody has to read this.
+            // The carriage return overwrites the previous update. Write errors are ignored.
             let _ = write!(to, "\r{}", escape(&text)).and_then(|()| to.flush());
         }
     }

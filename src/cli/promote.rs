@@ -1,11 +1,17 @@
-//! `oxkeeper promote`: makes the site of the member that runs here the active one.
+//! `oxkeeper promote`: makes the site of the local member the active site.
+//!
+//! The command talks to the member through its rescue socket. The member makes all decisions (see
+//! [`crate::zab::sites`]).
+//!
+//! The exit status is 0 if this site is serving, or if a dry run finds no obstacle. It is 1 if the member
+//! refuses or does not answer, or if the site does not start serving in time. It is 2 if the request could
+//! not be sent.
 //!
 //! # Invariants
 //!
-//! * The member decides ([`crate::zab::sites`]); this command asks for the promotion once, and otherwise only watches.
-//! * Exits with status 0 when this site serves or a dry run finds no objection, with 1 when the member refused or did not
-//!   answer or the site does not serve in time, with 2 when nobody could be asked.
-//! * A failure after the request was sent says what may have changed.
+//! * The command requests the promotion only once. All of its other requests are dry runs that poll the
+//!   state.
+//! * If the command fails after it has sent the request, its message says what may have changed.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -18,36 +24,44 @@ use crate::zab::sites::{Promotion, PromotionReport, SiteState, Verdict};
 
 const POLL: Duration = Duration::from_millis(50);
 
-/// How often the command shows that it is still waiting for the active site to time out.
+/// How often the command prints that it is still waiting for the active site to time out.
 const WAIT_NOTICE: Duration = Duration::from_secs(2);
 
-/// The leader may still hand over while the end of the request is on its way there.
+/// How long to wait before reporting that a planned switch has failed. This is longer than the switch
+/// timeout, because the leader can still hand over until it learns that the request has expired.
 const SWITCH_GIVEN_UP: Duration = Duration::from_millis(SWITCH_TIMEOUT_MS + HEARTBEAT_TIMEOUT_MS);
 
-/// The shortest wait for an answer, whatever `--timeout` says: longer than the server waits for its member.
+/// The minimum time to wait for an answer, regardless of `--timeout`. It is longer than the time for which
+/// the server itself waits for the member's state machine to answer.
 const MIN_PATIENCE: Duration = Duration::from_millis(RESCUE_PATIENCE_MS + 1000);
 
 const LAPSED: &str =
-    "no majority of this site answered in time, or the active site answered again; nothing was changed";
+    "either a majority of this site did not answer in time, or the active site became reachable again; \
+     nothing was changed";
 
-const STILL_IN_DOUBT: &str = "Nothing was changed. If syncLimit ticks take longer, raise --timeout. Otherwise those members \
-    can still reach the active site: run oxkeeper promote --dry-run on one of them.";
+const STILL_IN_DOUBT: &str = "Nothing was changed. If syncLimit times tickTime is longer than --timeout, raise --timeout. \
+     Otherwise the members named above can still reach the active site: run oxkeeper promote --dry-run \
+     on one of them.";
 
-const NOT_HANDED_OVER: &str = "the other site did not hand over and stays active: see its leader's log";
+const NOT_HANDED_OVER: &str = "the other site did not hand over and is still the active site: check the log of its leader";
 
-const RECORDED: &str = "The promotion is recorded and stays in force: this site has the votes, and the other site stops \
-    serving as soon as it reaches this member. To complete it, start the members of this site. To withdraw it, start the \
-    other site while it can reach this member, and run oxkeeper promote --force there.";
+const RECORDED: &str = "The promotion is recorded and stays in effect: the members of this site are now the voters, and \
+     the other site will stop serving as soon as it reaches this member. To complete the promotion, \
+     start the remaining members of this site. To undo it, start the other site while it can reach this \
+     member, and run oxkeeper promote --force there.";
 
-const UNKNOWN: &str = "The promotion may be recorded. Run oxkeeper promote --dry-run here before the other site serves \
-    again: it shows which site is the active one. To withdraw a recorded promotion, start the other site while it can reach \
-    this member, and run oxkeeper promote --force there.";
+const UNKNOWN: &str = "The promotion may be recorded. Before the other site serves again, run oxkeeper promote --dry-run \
+     here to see which site is active. To undo a recorded promotion, start the other site while it can \
+     reach this member, and run oxkeeper promote --force there.";
 
 /// Make the standby site the active one
 ///
-/// Run it as root on one member of the standby site; the server needs secondSite.servers and rescue.socket. It
-/// prints the members, the most advanced copy and how much that may lack, and waits until this site serves. Without
-/// --planned, first make sure that the other site is down and not only cut off.
+/// Run this command as root on one member of the standby site. The server must have secondSite.servers and
+/// rescue.socket set. The command prints the state of each member, which one has the most recent data, and
+/// how many writes may be missing from that data. It then waits until this site is serving.
+///
+/// Unless you use --planned, first make sure that the other site is really down, and not just unreachable
+/// from here.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper promote --planned --config /etc/oxkeeper/zoo.cfg
@@ -55,25 +69,27 @@ const UNKNOWN: &str = "The promotion may be recorded. Run oxkeeper promote --dry
 pub struct PromoteArgs {
     #[command(flatten)]
     socket: rescue::SocketArgs,
-    /// Print the plan and change nothing
+    /// Print the plan without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// The active site lives: it hands over, and no write is lost
+    /// Switch while the active site is still running: it hands over, and no write is lost
     #[arg(long, conflicts_with = "force")]
     planned: bool,
-    /// Go on although the other site answers or may have newer data
+    /// Promote even if the other site still answers or may have newer data
     #[arg(long)]
     force: bool,
-    /// How long to wait for a silent site to time out, and then until this site serves
+    /// How long to wait for an unreachable active site to time out, and then again for this site to start
+    /// serving
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u32,
 }
 
-/// Runs `oxkeeper promote`; returns the exit code.
+/// Runs `oxkeeper promote` and returns the exit status.
 pub fn run(args: &PromoteArgs) -> i32 {
     rescue::print(promote(args))
 }
 
+/// Returns the message to print on success, or the exit status of a failure that has already been printed.
 fn promote(args: &PromoteArgs) -> Result<String, i32> {
     let asked = Promotion { planned: args.planned, force: args.force, dry_run: args.dry_run };
     if !args.planned && !args.force {
@@ -84,21 +100,24 @@ fn promote(args: &PromoteArgs) -> Result<String, i32> {
     report.findings.iter().for_each(|line| println!("{line}"));
     match report.verdict {
         Verdict::Refused(why) => Err(failed(&format!("refused: {why}"))),
-        Verdict::Serving => Ok("this site is the active one already".to_owned()),
+        Verdict::Serving => Ok("this site is already the active site".to_owned()),
         Verdict::Possible => Ok("this site can be promoted; nothing was changed".to_owned()),
-        Verdict::UnderWay if args.dry_run => Ok("this site is about to serve".to_owned()),
+        Verdict::UnderWay if args.dry_run => Ok("this site is about to start serving".to_owned()),
         Verdict::UnderWay => wait_until_serving(args),
     }
 }
 
-/// Waits while the active site is silent, but not yet taken for lost. Only dry runs are sent, so the operator can
-/// interrupt the wait without consequences.
+/// Waits while the active site is unreachable but has not yet timed out.
+///
+/// Only dry runs are sent, so the operator can safely interrupt the wait.
 fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), i32> {
     let begun = Instant::now();
     let mut next_notice = Duration::ZERO;
     loop {
         let report = ask(args, Promotion { dry_run: true, ..Promotion::default() })
             .map_err(|e| e.report("promote", "Nothing was changed."))?;
+        // Only a temporary refusal is worth waiting for. The caller's own request will report any other
+        // result.
         let (Verdict::Refused(why), true) = (&report.verdict, report.is_temporary) else { return Ok(()) };
         let waited = begun.elapsed();
         if waited.as_secs() >= u64::from(args.timeout) {
@@ -113,8 +132,10 @@ fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), i32> {
     }
 }
 
-/// Watches the member until its site serves. A pending request is always waited for, also past `--timeout`, so that the
-/// command can say whether anything has changed.
+/// Polls the member until its site is serving.
+///
+/// While the request is pending, this keeps waiting even after `--timeout`, so that the command can report
+/// whether anything has changed.
 fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
     let begun = Instant::now();
     loop {
@@ -123,16 +144,19 @@ fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
             .map_err(|e| poll_failed(&e))?;
         let why = match report.verdict {
             Verdict::Serving => {
-                return Ok(format!("this site serves after {:.1} s", begun.elapsed().as_secs_f64()));
+                return Ok(format!("this site is serving after {:.1} s", begun.elapsed().as_secs_f64()));
             }
-            // Members report no position while they write the new generation.
+            // A refusal is not final here. Members do not report their last zxid while they write the new
+            // generation to disk, so a dry run can be refused during a successful promotion.
             Verdict::Refused(why) => why,
             Verdict::UnderWay | Verdict::Possible => {
-                "its members are still electing or synchronising: see their logs".to_owned()
+                "its members are still electing a leader or synchronizing with it: check their logs".to_owned()
             }
         };
         let is_late = begun.elapsed().as_secs() >= u64::from(args.timeout);
         let remains = match report.site {
+            // The site is still on standby with no request pending, so the request has expired without
+            // effect.
             Some(SiteState::Standby) if !args.planned => return Err(failed(LAPSED)),
             Some(SiteState::Standby) if begun.elapsed() >= SWITCH_GIVEN_UP => {
                 return Err(failed(NOT_HANDED_OVER));
@@ -141,7 +165,7 @@ fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
             None if is_late => UNKNOWN,
             _ => continue,
         };
-        return Err(failed(&format!("this site does not serve after {} s: {why}\n{remains}", args.timeout)));
+        return Err(failed(&format!("this site is still not serving after {} s: {why}\n{remains}", args.timeout)));
     }
 }
 
@@ -149,12 +173,15 @@ fn ask(args: &PromoteArgs, asked: Promotion) -> Result<PromotionReport, AskError
     let patience = Duration::from_secs(args.timeout.into()).clamp(MIN_PATIENCE, rescue::PATIENCE);
     let answer = args.socket.ask(&format!("promote {}", serde_json::json!(asked)), patience)?;
     serde_json::from_str(&answer)
-        .map_err(|e| AskError::OutcomeUnknown(format!("the server's answer cannot be read: {e}")))
+        .map_err(|e| AskError::OutcomeUnknown(format!("cannot parse the server's answer: {e}")))
 }
 
-/// The member has accepted the request, so any failure to watch it leaves the outcome unknown.
+/// Reports a failure to poll the member, and returns the exit status.
+///
+/// The member has already accepted the promotion, so any such failure leaves the outcome unknown.
 fn poll_failed(error: &AskError) -> i32 {
     let code = error.report("promote", UNKNOWN);
+    // `report` has already printed this advice for `OutcomeUnknown`.
     if !matches!(error, AskError::OutcomeUnknown(_)) {
         eprintln!("oxkeeper promote: {UNKNOWN}");
     }

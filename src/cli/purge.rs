@@ -1,9 +1,12 @@
-//! `oxkeeper purge`: removes snapshots and logs that are no longer needed, with PurgeTxnLog's arguments, texts and
-//! exit codes (`zkCleanup.sh`). A running server purges by itself (`autopurge.*`); both may run.
+//! `oxkeeper purge`: deletes snapshots and logs that are no longer needed.
+//!
+//! The arguments, messages and exit codes are those of ZooKeeper's `PurgeTxnLog` (`zkCleanup.sh`). It is safe
+//! to run this command while the server does its own purging (`autopurge.*`).
 //!
 //! # Invariants
 //!
-//! * At least three valid snapshots stay, and every log that may hold a transaction behind the oldest of them.
+//! * At least three valid snapshots are kept, as well as every log that may contain a transaction after the
+//!   oldest of them.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -19,10 +22,10 @@ const USAGE: &str = "Usage:\nPurgeTxnLog dataLogDir [snapDir] -n count\n\tdataLo
                      snapDir -- path to the snapshot directory\n\tcount -- the number of old snaps/logs you want to \
                      keep, value should be greater than or equal to 3";
 
-/// Exit code of everything that went wrong.
+/// Exit status for every kind of failure.
 const FAILED: i32 = 1;
 
-/// Runs `oxkeeper purge`; returns the exit code.
+/// Runs `oxkeeper purge` and returns the exit status.
 pub fn run(words: &[String]) -> i32 {
     if matches!(words, [word] if word == "-h" || word == "--help") {
         println!("{USAGE}");
@@ -45,7 +48,8 @@ pub fn run(words: &[String]) -> i32 {
     }
 }
 
-/// Directories and count, or what is said before the usage.
+/// Parses the directories and the number of snapshots to keep. The error is the message, if any, to print
+/// before the usage text.
 fn parse(words: &[String]) -> Result<(Dirs, usize), Option<String>> {
     let (directories, option, count) = match words {
         [log, option, count] => ((log, log), option, count),
@@ -74,13 +78,13 @@ fn purge(dirs: &Dirs, keep: usize, out: &mut dyn Write) -> Result<(), String> {
     let disk = RealDisk::new();
     let old = outdated(&disk, dirs, keep).map_err(|e| e.to_string())?;
     for path in old.logs.iter().chain(&old.snapshots) {
-        // Whether anybody reads this changes nothing.
+        // A closed pipe must not stop the purge.
         let _ = writeln!(out, "Removing file: {}\t{}", changed(path), path.display());
     }
     remove_all(&disk, dirs, old).map(drop).map_err(|e| e.to_string())
 }
 
-/// `Nov 20, 2026, 5:40:12 PM`, in UTC: when the file was written last.
+/// Formats a file's modification time in UTC, as in `Nov 20, 2026, 5:40:12 PM`.
 fn changed(path: &Path) -> String {
     const MONTHS: [&str; 12] =
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];

@@ -1,12 +1,11 @@
-//! What a release offered stays: commands and their flags, configuration keys, metrics, four-letter words, places of
-//! the admin server, exit codes.
+//! Tests that this build still offers every interface of earlier releases, under the same name.
 //!
-//! `tests/data/released/offered.txt` has a line for each thing that the releases 36c7ec9 and 6af762f offered. When a release is made,
-//! `OXKEEPER_RECORD_RELEASE=1 cargo test --lib released` adds what is new.
+//! This covers commands and their flags, configuration keys, metrics, four-letter words, paths of the admin
+//! server, and exit codes.
 //!
-//! # Invariants
-//!
-//! * Whatever stands in the file is offered by this build, under the same name.
+//! `tests/data/released/offered.txt` has one line for each item that the releases 36c7ec9 and 6af762f
+//! offered. When making a release, run `OXKEEPER_RECORD_RELEASE=1 cargo test --lib released` to add the new
+//! items.
 
 use super::CommandLine;
 use crate::admin::Command as AdminCommand;
@@ -30,6 +29,7 @@ const PAGES: &[&str] = &[
     "/console/script.js",
 ];
 
+/// Returns one line for each item that this build offers, in the format of `offered.txt`.
 fn offered() -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     let mut line = CommandLine::command();
@@ -48,7 +48,7 @@ fn offered() -> BTreeSet<String> {
     all.extend(PAGES.iter().filter(|path| Page::of(path).is_some()).map(|path| format!("admin GET {path}")));
     let page = reference::markdown();
     for row in page.lines().filter(|line| line.starts_with("| `")) {
-        // Name, type and labels: | `zk_uptime` | gauge | | what it tells |
+        // A row has the name, type, labels and description: | `zk_uptime` | gauge | | description |
         let cells: Vec<&str> = row.split(['|', '`']).map(str::trim).filter(|cell| !cell.is_empty()).collect();
         let labels = row.split('|').nth(3).map_or("", str::trim);
         all.insert(format!("metric {} {} {labels}", cells[0], cells[1]).trim_end().to_owned());
@@ -56,7 +56,8 @@ fn offered() -> BTreeSet<String> {
     all
 }
 
-/// A command, its flags with the words that they take, and how many words it has, with all that is below it.
+/// Adds a command to `all`, together with its flags, their possible values, its positional arguments and,
+/// recursively, its subcommands.
 fn commands(command: &Command, path: &str, all: &mut BTreeSet<String>) {
     all.insert(path.to_owned());
     for argument in command.get_arguments() {
@@ -79,7 +80,7 @@ fn commands(command: &Command, path: &str, all: &mut BTreeSet<String>) {
     }
 }
 
-/// What was released and is not there any more.
+/// Returns the released items that this build no longer offers.
 fn missing<'a>(released: &'a str, offered: &BTreeSet<String>) -> Vec<&'a str> {
     released.lines().filter(|line| !line.starts_with('#') && !offered.contains(*line)).collect()
 }
@@ -94,11 +95,11 @@ fn whatever_was_released_is_offered() {
         all.extend(released.lines().map(str::to_owned));
         std::fs::write(&path, all.into_iter().map(|line| line + "\n").collect::<String>()).expect("written");
     }
-    assert!(released.lines().count() > 1000, "the list is there");
+    assert!(released.lines().count() > 1000, "the list of released items is missing or too short");
     let missing = missing(&released, &offered);
     assert!(
         missing.is_empty(),
-        "programs of our users may need these: keep them as aliases\n{}",
+        "users' scripts may depend on these released items, so keep them as aliases:\n{}",
         missing.join("\n")
     );
 }

@@ -1,9 +1,10 @@
-//! `oxkeeper rescue`: gives a session of the running server super rights for some minutes.
+//! `oxkeeper rescue`: gives a session on the running server super user rights for a few minutes.
 //!
-//! # Invariants
+//! The exit status is 0 if the server granted the rights, 1 if it refused or did not answer, and 2 if the
+//! request could not be sent.
 //!
-//! * Exits with status 0 when the server gave the rights, with 1 when it refused or did not answer, with 2 when
-//!   nobody could be asked.
+//! This module also contains the client for the server's rescue socket, which `promote` and `transfer` use as
+//! well.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -16,22 +17,24 @@ use super::connection::{HEADING, read_settings};
 use crate::config::EXIT_BAD_CONFIG;
 use crate::limits::{ACTION_PATIENCE_MS, RESCUE_ANSWER, RESCUE_PATIENCE_MS};
 
-/// The socket of the manual's examples, and that of the packaged zoo.cfg.
+/// The default socket paths: the one used in the manual's examples, and the one in the packaged zoo.cfg.
 const USUAL_SOCKETS: [&str; 2] = ["/run/oxkeeper/rescue.sock", "/run/oxkeeper/rescue.socket"];
 
-/// How long a command waits for the answer to an action: longer than the server waits for the action itself.
+/// How long a command waits for the server's answer. This is longer than the server itself waits for the
+/// requested action to complete.
 pub(super) const PATIENCE: Duration = Duration::from_millis(ACTION_PATIENCE_MS + RESCUE_PATIENCE_MS);
 
-const UNKNOWN: &str = "The session may have super rights for the requested time: see the server's log. Closing the \
-    session's connection ends them.";
+const UNKNOWN: &str = "The session may have been given super user rights for the requested time: check the server's log. \
+     To revoke them, close the session's connection.";
 
-/// Where the rescue socket of the local server is.
+/// The arguments that locate the rescue socket of the local server.
 #[derive(Debug, Clone, Args)]
 pub struct SocketArgs {
-    /// Take rescue.socket from this zoo.cfg
+    /// Read the path of rescue.socket from this zoo.cfg
     #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
     config: Option<PathBuf>,
-    /// The server's rescue.socket [default: that of --config, or /run/oxkeeper/rescue.sock]
+    /// The path of the server's rescue.socket [default: the path set in --config, or
+    /// /run/oxkeeper/rescue.sock]
     #[arg(long, value_name = "PATH", help_heading = HEADING)]
     socket: Option<PathBuf>,
 }
@@ -52,54 +55,60 @@ impl SocketArgs {
         }
     }
 
-    /// Sends one line to the socket: see [`ask`].
+    /// Sends a one-line request to the rescue socket and returns the server's answer. `patience` is the
+    /// timeout for sending and for receiving.
     pub(super) fn ask(&self, request: &str, patience: Duration) -> Result<String, AskError> {
         ask(&self.path()?, request, patience)
     }
 }
 
+/// Returns the first default socket path that exists, or the first of them if none does.
 fn usual_socket(exists: impl Fn(&str) -> bool) -> &'static str {
     USUAL_SOCKETS.into_iter().find(|path| exists(path)).unwrap_or(USUAL_SOCKETS[0])
 }
 
 /// Give one session the rights of the super user for a few minutes
 ///
-/// Use it when nobody can change an ACL any more. Run it as root on the host to which the session is connected; the
-/// server needs rescue.socket. The server's log and audit log record it.
+/// Use this command when no user has permission to change an ACL any more. Run it as root on the server that
+/// the session is connected to. The server must have rescue.socket set. It records the grant in its log and
+/// in the audit log.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper rescue --session 0x100000a1b2c0000 --minutes 10 --config /etc/oxkeeper/zoo.cfg")]
 pub struct RescueArgs {
     #[command(flatten)]
     pub socket: SocketArgs,
-    /// The session, as `cons` and `dump` show it
+    /// The session id, as shown by the four-letter words `cons` and `dump`
     #[arg(long, value_name = "0x…")]
     pub session: String,
-    /// How long the rights last
+    /// How long the rights last, in minutes
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub minutes: u32,
 }
 
-/// Runs `oxkeeper rescue`; returns the exit code.
+/// Runs `oxkeeper rescue` and returns the exit status.
 pub fn run(args: &RescueArgs) -> i32 {
+    // The request is a single line of space-separated fields, so whitespace would change its meaning.
     if args.session.contains(char::is_whitespace) {
-        eprintln!("oxkeeper rescue: a session is a number such as 0x100000a1b2c0000");
+        eprintln!("oxkeeper rescue: --session must be a session id, such as 0x100000a1b2c0000");
         return EXIT_BAD_CONFIG;
     }
     let request = format!("super {} {}", args.session, args.minutes);
     print(args.socket.ask(&request, PATIENCE).map_err(|e| e.report("rescue", UNKNOWN)))
 }
 
-/// Prints the text of an answer; returns the exit code.
+/// Prints a successful answer and returns 0. An error has already been printed, so only its exit status is
+/// returned.
 pub(super) fn print(answer: Result<String, i32>) -> i32 {
     answer.inspect(|text| println!("{text}")).err().unwrap_or(0)
 }
 
-/// Why a request to the rescue socket has no result.
+/// The reason why a request to the rescue socket failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AskError {
     #[error(
-        "{}: {source}: be root, on the server's machine, and pass its zoo.cfg with --config or its rescue.socket with --socket",
+        "{}: {source}: run this command as root on the server's machine, and pass the server's zoo.cfg \
+         with --config or its rescue.socket with --socket",
         socket.display()
     )]
     NotSent { socket: PathBuf, source: io::Error },
@@ -113,7 +122,8 @@ pub(super) enum AskError {
 }
 
 impl AskError {
-    /// Prints the error in the name of `command`, with the advice `if_unknown` where it applies. Returns the exit code.
+    /// Prints the error with `command` as its prefix, and returns the exit status. If the outcome is unknown,
+    /// also prints the advice `if_unknown`.
     pub(super) fn report(&self, command: &str, if_unknown: &str) -> i32 {
         eprintln!("oxkeeper {command}: {self}");
         match self {
@@ -127,8 +137,9 @@ impl AskError {
     }
 }
 
-/// Sends one line to the rescue socket and returns the server's text. The connection is closed on return, which
-/// withdraws a request that the server has not begun.
+/// Sends a one-line request to the rescue socket and returns the text of the server's answer.
+///
+/// The connection is closed on return, which cancels the request if the server has not started on it yet.
 fn ask(socket: &Path, request: &str, patience: Duration) -> Result<String, AskError> {
     let stream = send(socket, request, patience)
         .map_err(|source| AskError::NotSent { socket: socket.to_owned(), source })?;
@@ -151,6 +162,7 @@ fn send(socket: &Path, request: &str, patience: Duration) -> io::Result<UnixStre
 }
 
 fn parse_answer(answer: &str) -> Result<String, AskError> {
+    // An answer without its final line feed was cut off, so it does not prove either outcome.
     match answer.strip_suffix('\n').and_then(|line| line.split_once(' ')) {
         Some(("ok", text)) => Ok(text.to_owned()),
         Some(("unknown", why)) => Err(AskError::OutcomeUnknown(why.to_owned())),

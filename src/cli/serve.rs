@@ -1,12 +1,15 @@
 //! `oxkeeper serve`: runs a server in the foreground.
 //!
+//! The exit codes are ZooKeeper's: 0 after a requested shutdown, 2 for an invalid invocation or
+//! configuration, 3 for a problem with a data directory, and 1 for any other failure.
+//!
 //! # Invariants
 //!
-//! * Exit codes are ZooKeeper's: 0 ended as asked, 2 bad invocation or configuration, 3 data
-//!   directory, 1 anything else.
-//! * At SIGHUP what can change is read again; the process serves on whatever is found.
-//! * The reason for a refused start is reported at every log level.
-//! * Findings about the configuration are logged before anything is touched; no secret is.
+//! * SIGHUP reloads the settings that can change at run time. The server keeps running even if the new
+//!   configuration is invalid.
+//! * If the server refuses to start, the reason is reported regardless of the log level.
+//! * Findings about the configuration are logged before the server touches its data. Secrets are never
+//!   logged.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -30,44 +33,45 @@ use crate::server::lifecycle::reload::Fresh;
   oxkeeper serve --config /etc/oxkeeper/zoo.cfg
   oxkeeper serve 2181 /tmp/data --log-level debug")]
 pub struct ServeArgs {
-    /// What to serve.
+    /// The server's configuration.
     #[command(flatten)]
     pub config: ConfigArgs,
-    /// Read the logging options from this file of key=value lines; SIGHUP reloads its level
+    /// Read the logging options from this file of key=value lines; on SIGHUP, the log level is read from it
+    /// again
     #[arg(long, value_name = "FILE")]
     pub logging: Option<PathBuf>,
-    /// error, warn, info, debug or trace (or a name from log4j, logback or syslog), and target=level pairs,
-    /// separated by commas [default: info]
+    /// The log level: error, warn, info, debug or trace, or a level name from log4j, logback or syslog. Add
+    /// comma-separated target=level pairs to set the level of individual modules [default: info]
     #[arg(long, value_name = "LEVEL", env = "OXKEEPER_LOG")]
     pub log_level: Option<String>,
     /// Format of log lines [default: text, or journal under systemd]
     #[arg(long, value_enum, value_name = "FORMAT")]
     pub log_format: Option<Format>,
-    /// Log into this file instead of standard error
+    /// Log to this file instead of standard error
     #[arg(long, value_name = "FILE")]
     pub log_file: Option<PathBuf>,
-    /// Begin a new log file at this size [default: 64]
+    /// Rotate the log file when it reaches this size [default: 64]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..))]
     pub log_file_size: Option<u64>,
     /// Number of old log files to keep [default: 10]
     #[arg(long, value_name = "N")]
     pub log_file_count: Option<u32>,
-    /// Has no effect except to show CLASS in the process list, for scripts that look for ZooKeeper's
-    /// org.apache.zookeeper.server.quorum.QuorumPeerMain there
+    /// Show CLASS in the process list, for scripts that search it for ZooKeeper's
+    /// org.apache.zookeeper.server.quorum.QuorumPeerMain. This option has no other effect
     #[arg(long, value_name = "CLASS")]
     pub main_class: Option<String>,
 }
 
-/// What the container's entry point adds to the command line.
+/// Additional input that the container's entry point passes to `serve`.
 #[derive(Default)]
 pub struct Additions {
-    /// Variables that replace those of the process when the configuration is loaded.
+    /// Environment variables that override those of the process when the configuration is loaded.
     pub environment: BTreeMap<String, String>,
-    /// Warnings that arose before the log was installed.
+    /// Warnings that arose before logging was set up.
     pub warnings: Vec<String>,
 }
 
-/// Size of a log file where nobody says, MiB, and how many older ones are kept.
+/// The default maximum size of a log file in MiB, and the default number of rotated files to keep.
 const LOG_FILE: (u64, u32) = (64, 10);
 
 impl ServeArgs {
@@ -90,7 +94,8 @@ impl ServeArgs {
         })
     }
 
-    /// The first level that is set: flag or `OXKEEPER_LOG`, logging file, `ZOO_LOG4J_PROP`.
+    /// Returns the log level from the first source that sets one: `--log-level` or `OXKEEPER_LOG`, then the
+    /// logging file, then `ZOO_LOG4J_PROP`.
     fn level(&self, file: &Logging, loaded: &Loaded) -> LogLevel {
         let sources = [&self.log_level, &file.level, &loaded.log_level];
         let text = sources.into_iter().flatten().find(|text| !text.trim().is_empty());
@@ -103,13 +108,16 @@ impl ServeArgs {
         load(&request, &OnDisk)
     }
 
-    /// The configuration and the log level as they are now; `before` is what the keys were.
+    /// Reloads the configuration and applies the new log level.
+    ///
+    /// `before` holds the keys of the last valid configuration. It is used to find the keys that have
+    /// changed, and is updated if the new configuration is valid.
     fn again(&self, additions: &Additions, before: &mut Vec<KeyReport>, log: &LogGuard) -> Fresh {
         let loaded = self.load(additions);
         let level = self.logging().map(|file| self.level(&file, &loaded));
         match level.and_then(|level| log.set_level(&level).map_err(|e| e.to_string())) {
             Ok(()) => {}
-            Err(why) => warn!("reload: {why}; the log level stays"),
+            Err(why) => warn!("reload: {why}; the log level is unchanged"),
         }
         say(&loaded.findings);
         if loaded.settings.is_none() {
@@ -121,14 +129,16 @@ impl ServeArgs {
     }
 }
 
-/// Runs `oxkeeper serve`; returns the exit code.
+/// Runs `oxkeeper serve` and returns the exit status.
 pub fn run(args: &ServeArgs) -> i32 {
     run_with(args, &Additions::default())
 }
 
-/// Runs `oxkeeper serve` on behalf of the container's entry point; returns the exit code.
+/// Runs `oxkeeper serve` with the overrides of the container's entry point, and returns the exit status.
 pub fn run_with(args: &ServeArgs, additions: &Additions) -> i32 {
-    // Before the first thread: the Kerberos library is told its krb5.conf by the environment alone.
+    // The Kerberos library takes the path of `krb5.conf` only from an environment variable, and setting one
+    // is safe only before the first thread starts. So this comes before logging is set up, and a failure is
+    // reported afterwards.
     let loaded = args.load(additions);
     let krb5_conf = loaded.settings.as_ref().and_then(|settings| settings.auth.krb5_conf.as_deref());
     let chosen = krb5_conf.map_or(Ok(()), use_krb5_conf);
@@ -158,7 +168,8 @@ pub fn run_with(args: &ServeArgs, additions: &Additions) -> i32 {
 fn serve(args: &ServeArgs, additions: &Additions, loaded: Loaded, log: &LogGuard) -> i32 {
     say(&loaded.findings);
     let Some(settings) = loaded.settings else {
-        report_error(&"the configuration has errors; nothing was started (`oxkeeper check` shows every key)");
+        report_error(&"the configuration has errors, so the server was not started (run `oxkeeper check` for a \
+             report on every key)");
         return EXIT_BAD_CONFIG;
     };
     let mut keys = loaded.keys;
@@ -171,7 +182,8 @@ fn serve(args: &ServeArgs, additions: &Additions, loaded: Loaded, log: &LogGuard
     }
 }
 
-/// Logs an error that may end the process. If the log is switched off, it goes to standard error instead.
+/// Logs an error that may terminate the process. If logging is turned off, prints it to standard error
+/// instead.
 fn report_error(error: &dyn Display) {
     if tracing::enabled!(Level::ERROR) {
         error!("{error}");

@@ -1,33 +1,33 @@
-//! `oxkeeper transfer`: has the leader that runs here hand its leadership over.
+//! `oxkeeper transfer`: asks the local server, which must be the leader, to hand leadership over to another
+//! member.
 //!
-//! # Invariants
-//!
-//! * Ends with 0 when another member leads, with 1 when the server refused or it did not work
-//!   out, with 2 when nobody could be asked.
+//! The exit status is 0 if another member has become the leader, 1 if the server refused or the transfer
+//! failed, and 2 if the request could not be sent.
 
 use clap::Args;
 
 use super::rescue::{PATIENCE, SocketArgs, print};
 
 const UNKNOWN: &str =
-    "The leadership may have been handed over. Run oxkeeper status --ensemble to see which member leads.";
+    "Leadership may have been transferred. Run oxkeeper status --ensemble to see which member is the leader.";
 
-/// Hand the leadership over to another member
+/// Transfer leadership to another member
 ///
-/// Run it as root on the leader's host; the server needs rescue.socket. Writes pause for a few milliseconds. A
-/// leader that is stopped with SIGTERM hands over by itself.
+/// Run this command as root on the leader's host. The server must have rescue.socket set. Writes pause for a
+/// few milliseconds. You do not need this command before stopping a leader with SIGTERM, because it then
+/// transfers leadership automatically.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper transfer --to 2 --config /etc/oxkeeper/zoo.cfg")]
 pub struct TransferArgs {
     #[command(flatten)]
     pub socket: SocketArgs,
-    /// The id of the new leader [default: the follower that is furthest ahead]
+    /// The server id of the new leader [default: the most up-to-date follower]
     #[arg(long, value_name = "N")]
     pub to: Option<u32>,
 }
 
-/// Runs `oxkeeper transfer`; returns the exit code.
+/// Runs `oxkeeper transfer` and returns the exit status.
 pub fn run(args: &TransferArgs) -> i32 {
     let to = args.to.map(|id| format!(" {id}")).unwrap_or_default();
     print(args.socket.ask(&format!("transfer{to}"), PATIENCE).map_err(|e| e.report("transfer", UNKNOWN)))

@@ -1,9 +1,12 @@
-//! The tree that a command looks at: of a running ensemble, a data directory or an archive.
+//! The command-line arguments that select a tree to inspect, and the code that visits its znodes.
+//!
+//! The tree can come from a running ensemble, a data directory or a backup archive. Nothing is modified, so a
+//! data directory can be read while its server is running.
 //!
 //! # Invariants
 //!
-//! * Nothing is changed. A server whose directory is read may run.
-//! * Every znode is shown once; those that may not be read are counted.
+//! * Every znode is visited once. Znodes whose ACL denies access are counted, so that the command can report
+//!   them.
 
 use super::archive::{Pace, open, verify};
 use super::connection::{ConnectionArgs, HEADING};
@@ -22,38 +25,39 @@ use crate::types::{Acl, Owner};
 use clap::Args;
 use std::path::PathBuf;
 
-/// Which tree to look at.
+/// The arguments that select the tree to inspect.
 #[derive(Debug, Clone, Args)]
 pub struct TreeArgs {
-    /// Read this archive of oxkeeper backup
+    /// Read the tree from this archive, written by oxkeeper backup
     #[arg(long, value_name = "ARCHIVE", conflicts_with_all = ["config", "data_dir"])]
     archive: Option<PathBuf>,
     #[command(flatten)]
     pub data: DataArgs,
-    /// Connect to the ensemble of --config instead of reading its data directory
+    /// Connect to the ensemble that --config describes, instead of reading its data directory
     #[arg(long, conflicts_with_all = ["archive", "data_dir"], help_heading = HEADING)]
     live: bool,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
 
-/// A znode as it is shown.
+/// The information about a znode that a visitor receives.
 pub struct Seen<'a> {
-    /// Its path.
+    /// The absolute path of the znode.
     pub path: &'a str,
-    /// Its ACL.
+    /// The znode's ACL.
     pub acl: &'a [Acl],
-    /// Bytes of its data.
+    /// The length of the znode's data in bytes.
     pub data_len: usize,
-    /// Does it go with its session?
+    /// Whether the znode is ephemeral.
     pub ephemeral: bool,
 }
 
-/// Is shown each znode.
+/// A callback that is called once for each znode.
 pub type Visit<'v> = dyn FnMut(&Seen<'_>) -> Result<(), Fault> + 'v;
 
 impl TreeArgs {
-    /// Whether the tree is read from a data directory. With `--live` or `--server`, `--config` describes the connection.
+    /// Returns whether the tree is read from a data directory. With `--live` or `--server`, `--config` only
+    /// supplies the connection settings.
     fn reads_directory(&self) -> bool {
         let connects = self.live || self.connection.server.is_some();
         self.data.data_dir.is_some() || (self.data.config.is_some() && !connects)
@@ -64,11 +68,12 @@ impl TreeArgs {
         Ok(connection.open(&connection.connect_string())?)
     }
 
-    /// The ACL of one znode; `None` if it does not exist.
+    /// Returns the ACL of one znode, or `None` if a running ensemble reports that the znode does not exist.
     ///
     /// # Errors
     ///
-    /// It could not be looked at.
+    /// Fails if the tree or the ACL cannot be read. For a data directory or an archive, a missing znode is
+    /// also an error.
     pub fn acl_of(&self, property: &[String], path: &str) -> Result<Option<Vec<Acl>>, Fault> {
         if self.archive.is_some() || self.reads_directory() {
             let mut found = None;
@@ -90,11 +95,12 @@ impl TreeArgs {
         }
     }
 
-    /// Visits `top` and what is below it, in no particular order; how many znodes could not be looked at.
+    /// Visits `top` and its descendants in no particular order. Returns the number of znodes that could not
+    /// be read because of their ACLs.
     ///
     /// # Errors
     ///
-    /// Those of `visit`, or the tree cannot be read.
+    /// Fails if `visit` returns an error, or if the tree cannot be read.
     pub fn visit(&self, property: &[String], top: &str, visit: &mut Visit<'_>) -> Result<u64, Fault> {
         let mut progress = Progress::on_terminal();
         let disk = RealDisk::new();
@@ -115,11 +121,12 @@ impl TreeArgs {
     }
 }
 
-/// Visits `top` and its descendants on a running server. Returns how many znodes could not be read.
+/// Visits `top` and its descendants on a running server. Returns the number of znodes that could not be read
+/// because of their ACLs.
 ///
 /// # Errors
 ///
-/// Those of `visit`, or the session fails.
+/// Fails if `visit` returns an error, or if the session fails.
 pub fn of_session(session: &Blocking, top: &str, visit: &mut Visit<'_>) -> Result<u64, Fault> {
     let mut progress = Progress::on_terminal();
     let mut walk = Walk::new(session, top, Ask { data: false });
@@ -133,6 +140,10 @@ pub fn of_session(session: &Blocking, top: &str, visit: &mut Visit<'_>) -> Resul
     Ok(walk.forbidden)
 }
 
+/// Visits `top` and its descendants in the state that a snapshot and its log describe.
+///
+/// To save memory, only the znodes that the log changes are rebuilt. All others are visited directly as the
+/// snapshot is read.
 fn of_files<D: Disk>(
     disk: &D,
     base: &Base,
@@ -149,6 +160,7 @@ fn of_files<D: Disk>(
     let mut rest = Rest { touched, top, visit, failed: None };
     let rebuilt = rebuild(disk, base, &mut rest, progress);
     let Rest { visit, failed, .. } = rest;
+    // An error from the visitor also makes `rebuild` fail, but only as a string. Return the original error.
     if let Some(fault) = failed {
         return Err(fault);
     }
@@ -163,11 +175,12 @@ fn of_files<D: Disk>(
     if any { Ok(()) } else { Err(Fault::Refused(format!("{} does not exist", plain(top)))) }
 }
 
-/// Visits the znodes that the log does not touch as the snapshot passes by.
+/// Selects the znodes that the log changes for rebuilding, and visits all others as the snapshot is read.
 struct Rest<'v, 'w> {
     touched: Touched,
     top: &'v str,
     visit: &'v mut Visit<'w>,
+    /// The error that `visit` returned, if any.
     failed: Option<Fault>,
 }
 
@@ -185,7 +198,7 @@ impl Wanted for Rest<'_, '_> {
             return Ok(());
         }
         let ephemeral = matches!(Owner::decode(node.stat.ephemeral_owner, true, false), Owner::Session(_));
-        // The root has an empty name there.
+        // In a snapshot, the path of the root is the empty string.
         let path = if node.path.is_empty() { "/" } else { node.path };
         let data_len = node.data.map_or(0, <[u8]>::len);
         (self.visit)(&Seen { path, acl, data_len, ephemeral }).map_err(|fault| {

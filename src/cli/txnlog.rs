@@ -1,13 +1,15 @@
-//! `oxkeeper txnlog`: TxnLogToolkit's flags, texts and exit codes: dump a transaction log, recompute broken
-//! checksums into a copy, chop a copy at a zxid.
+//! `oxkeeper txnlog`: prints a transaction log, or writes a copy that has repaired checksums or ends at a
+//! given zxid.
 //!
-//! `oxkeeper fsck --repair` is the better physician: it knows which damage a checksum hides. This is what
-//! scripts of ZooKeeper call by name (`zkTxnLogToolkit.sh`).
+//! The flags, messages and exit codes are those of ZooKeeper's `TxnLogToolkit`, for the benefit of scripts
+//! that call `zkTxnLogToolkit.sh`. For repairs, `oxkeeper fsck --repair` is the better tool: recomputing a
+//! checksum only hides the damage, whereas `fsck` determines what kind of damage it is.
 //!
 //! # Invariants
 //!
-//! * The log is only read; what is made is a new file beside it, never one that is there.
-//! * No more is held than one record whose bytes the file has.
+//! * The log is only read. Output goes to a new file next to it, and an existing file is never overwritten.
+//! * Only one record is in memory at a time. Its buffer grows with the bytes actually read, not with the
+//!   length that the record claims.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -30,11 +32,11 @@ usage: TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)
  -y,--yes          Recovery mode: repair without asking.
  -z,--zxid <arg>   With chop: the last zxid that stays.";
 
-/// Exit codes of the toolkit.
+/// Exit statuses of `TxnLogToolkit`.
 const FAILED: i32 = 1;
 const BAD_INVOCATION: i32 = 2;
 
-/// What is to be done.
+/// The parsed command line.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Flags {
     help: bool,
@@ -47,14 +49,14 @@ struct Flags {
     destination: Destination,
 }
 
-/// Why it ended early: exit code and text.
+/// The exit status and message with which the command stops early.
 type Stop = (i32, String);
 
 fn system(e: &io::Error) -> Stop {
     (FAILED, e.to_string())
 }
 
-/// Runs `oxkeeper txnlog`; returns the exit code.
+/// Runs `oxkeeper txnlog` and returns the exit status.
 pub fn run(words: &[String]) -> i32 {
     let flags = match Flags::parse(words) {
         Ok(flags) => Flags { destination: Destination::of_stdout(), ..flags },
@@ -115,7 +117,7 @@ impl Flags {
                     'c' => flags.chop = true,
                     'z' => {
                         let text = words.next().ok_or("Missing argument for option: z")?;
-                        flags.zxid = Some(number(text).ok_or_else(|| format!("{text:?} is no zxid"))?);
+                        flags.zxid = Some(number(text).ok_or_else(|| format!("{text:?} is not a valid zxid"))?);
                     }
                     _ => return Err(format!("Unrecognized option: {word}")),
                 }
@@ -125,7 +127,7 @@ impl Flags {
     }
 }
 
-/// A zxid, decimal or with `0x`.
+/// Parses a zxid, given in decimal or in hexadecimal with the prefix `0x`.
 fn number(text: &str) -> Option<i64> {
     match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
         Some(digits) => i64::from_str_radix(digits, 16).ok(),
@@ -133,13 +135,13 @@ fn number(text: &str) -> Option<i64> {
     }
 }
 
-/// A log file being read, record by record, sound or not.
+/// Reads a log file record by record, without verifying checksums.
 struct Log {
     input: BufReader<File>,
     header: [u8; HEADER],
 }
 
-/// A record: the checksum that it carries, and its bytes.
+/// A log record, with the checksum that is stored in the file.
 struct Entry {
     checksum: u64,
     bytes: Vec<u8>,
@@ -175,7 +177,8 @@ impl Log {
         format!("ZooKeeper Transactional Log File with dbid {database} txnlog format version {version}")
     }
 
-    /// The next record; `None` at the end of the file or of what was written of it.
+    /// Returns the next record, or `None` at the end of the written data. A record that is cut off also
+    /// counts as the end.
     fn next(&mut self) -> Result<Option<Entry>, Stop> {
         let mut head = [0; 12];
         match self.input.read_exact(&mut head) {
@@ -184,6 +187,7 @@ impl Log {
         }
         let [sum @ .., a, b, c, d] = head;
         let len = u32::from_be_bytes([a, b, c, d]);
+        // Log files are preallocated with zeros, so a length of zero marks the end of the written data.
         if len == 0 {
             return Ok(None);
         }
@@ -198,7 +202,8 @@ impl Log {
         Ok(Some(Entry { checksum: u64::from_be_bytes(sum), bytes }))
     }
 
-    /// The byte that closes a record. It is looked at after the record was shown, as the toolkit does.
+    /// Reads and checks the byte that terminates a record. As in `TxnLogToolkit`, this happens after the
+    /// record has been printed.
     fn close(&mut self) -> Result<(), Stop> {
         let mut end = [0];
         match self.input.read_exact(&mut end) {
@@ -208,7 +213,7 @@ impl Log {
     }
 }
 
-/// A new file for records.
+/// A new log file that records are copied into.
 struct Copy(BufWriter<File>);
 
 impl Copy {
@@ -229,7 +234,7 @@ impl Copy {
     }
 }
 
-/// Prints all entries; in recovery mode copies them with good checksums.
+/// Prints the records of a log. In recovery mode, copies them to `<file>.fixed` and repairs their checksums.
 fn dump(path: &Path, flags: &Flags, answers: &mut dyn BufRead, out: &mut dyn Write) -> Result<(), Stop> {
     let mut fixed_path = path.as_os_str().to_owned();
     fixed_path.push(".fixed");
@@ -278,7 +283,7 @@ fn dump(path: &Path, flags: &Flags, answers: &mut dyn BufRead, out: &mut dyn Wri
     Ok(())
 }
 
-/// Whether to repair; an end of the input aborts.
+/// Asks the user whether to repair a record. The end of the input aborts the recovery.
 fn ask(answers: &mut dyn BufRead, out: &mut dyn Write) -> Result<bool, Stop> {
     loop {
         write!(out, "Would you like to fix it (Yes/No/Abort) ? ").map_err(|e| system(&e))?;
@@ -299,7 +304,9 @@ fn say(out: &mut dyn Write, text: &str) -> Result<(), Stop> {
     writeln!(out, "{text}").map_err(|e| system(&e))
 }
 
-/// Copies the log up to `zxid` into `<file>.chopped<zxid>`. True if something was cut off.
+/// Copies the log up to and including `zxid` into `<file>.chopped<zxid>`.
+///
+/// Returns `true` on success. Fails unless the log contains both `zxid` and a later transaction.
 fn chop(path: &Path, zxid: i64, out: &mut dyn Write) -> Result<bool, Stop> {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".chopped{zxid}"));
@@ -307,7 +314,7 @@ fn chop(path: &Path, zxid: i64, out: &mut dyn Write) -> Result<bool, Stop> {
     let mut log = Log::open(path)?;
     let copy = Copy::create(&target).map_err(|e| (FAILED, format!("{}: {e}", target.display())))?;
     copy_up_to(&mut log, copy, path, zxid, out).inspect_err(|_| {
-        let _ = std::fs::remove_file(&target); // half a copy helps nobody
+        let _ = std::fs::remove_file(&target); // Do not leave a partial copy.
     })
 }
 

@@ -1,9 +1,12 @@
-//! Walks the tree of a running ensemble in order, many znodes asked for at once.
+//! Walks the tree of a running ensemble depth-first, fetching many znodes concurrently.
+//!
+//! The walk sends only read requests. It keeps in memory the child names of the znodes along the current
+//! path, and one batch of fetched znodes per level.
 //!
 //! # Invariants
 //!
-//! * Only reads are sent. Memory is the names of the children along one path, and a few znodes.
-//! * A znode that goes away meanwhile is passed over; one that may not be read is counted, never passed over silently.
+//! * A znode that is deleted during the walk is skipped.
+//! * A znode whose ACL denies access is counted, and never skipped silently.
 
 use super::fault::Fault;
 use crate::client::{Blocking, Client, ClientError};
@@ -13,55 +16,60 @@ use crate::types::{Acl, Stat};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
-/// What is asked of each znode.
+/// Specifies what to fetch for each znode, in addition to its ACL, stat and children.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Ask {
     pub data: bool,
 }
 
-/// A znode of the ensemble.
+/// A znode that was fetched from the ensemble.
 #[derive(Clone, Debug)]
 pub struct Znode {
     pub path: String,
-    /// Its data, if it was asked for.
+    /// The znode's data, if [`WalkOptions::data`] is set.
     pub data: Option<Bytes>,
     pub acl: Vec<Acl>,
     pub stat: Stat,
-    /// `None` if the ACL may be read, but the children may not be listed.
+    /// The names of the children, or `None` if the session may read the ACL but may not list the children.
     children: Option<Vec<String>>,
 }
 
-/// One level of the walk.
+/// The children of one znode that the walk has not returned yet.
 struct Level {
     parent: String,
+    /// Children that have not been fetched yet, in order of name.
     names: VecDeque<String>,
+    /// Children that have been fetched. They come before those in `names`.
     ready: VecDeque<Znode>,
 }
 
-/// A walk under way.
+/// An in-progress walk over a subtree.
 pub struct Walk<'s> {
     session: &'s Blocking,
     ask: Ask,
     levels: Vec<Level>,
+    /// The root of the subtree, until it has been fetched.
     first: Option<String>,
-    /// Znodes that may not be read.
+    /// The number of znodes so far that the session was not allowed to read or list.
     pub forbidden: u64,
 }
 
 impl<'s> Walk<'s> {
-    /// From `top` downwards.
+    /// Starts a walk over `top` and its descendants.
     pub fn new(session: &'s Blocking, top: &str, ask: Ask) -> Walk<'s> {
         Walk { session, ask, levels: Vec::new(), first: Some(top.to_owned()), forbidden: 0 }
     }
 
-    /// The next znode, parents before children, children by name.
+    /// Returns the next znode, or `None` at the end. Parents come before their children, and siblings are in
+    /// order of name.
     pub fn step(&mut self) -> Result<Option<Znode>, Fault> {
         if let Some(top) = self.first.take() {
             let mut found = self.fetch(vec![top.clone()])?;
             return match found.pop_front() {
                 Some(znode) => Ok(Some(self.enter(znode))),
                 None => Err(Fault::Refused(format!(
-                    "{top} does not exist, or may not be read; log in as somebody who may"
+                    "{top} does not exist, or its ACL denies access; check the path, or authenticate as \
+                     a user who can read it"
                 ))),
             };
         }
@@ -86,7 +94,7 @@ impl<'s> Walk<'s> {
         Ok(None)
     }
 
-    /// Hands a znode on; its children come next.
+    /// Schedules the children of a znode to be visited next, and returns the znode.
     fn enter(&mut self, mut znode: Znode) -> Znode {
         let Some(mut names) = znode.children.take() else {
             self.forbidden += 1;
@@ -114,6 +122,7 @@ impl<'s> Walk<'s> {
     }
 }
 
+/// Fetches the znodes concurrently, and returns the results in the order of `paths`.
 async fn several(client: &Client, paths: Vec<String>, ask: Ask) -> Vec<Result<Znode, ClientError>> {
     let asked: Vec<_> = paths
         .into_iter()

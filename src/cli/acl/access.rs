@@ -1,6 +1,8 @@
-//! Explains what an ACL gives an identity. `acl can` and its alias `doctor acl` print these explanations.
+//! Explains which permissions an ACL gives to an identity. `acl can` and its alias `doctor acl` print these
+//! explanations.
 //!
-//! The server's own check ([`any_of`]) makes every decision. This module only names the entry that decides.
+//! Every decision is made by the server's own check, [`any_of`]. This module only identifies the entry that
+//! is responsible for the decision.
 
 use std::fmt;
 use std::slice;
@@ -14,24 +16,27 @@ use crate::cli::doctor::keytab::qualified;
 use crate::replica::ReplicaConfig;
 use crate::types::{Acl, Id, perms};
 
-/// The identity that a command line names.
+/// An identity given on the command line.
 pub struct Subject {
     pub id: Id,
     /// The principal that the name rules mapped to `id`, if a principal was given.
     pub principal: Option<String>,
 }
 
-/// Why a command line names no identity.
+/// The reason why a command-line argument could not be turned into an identity.
 #[derive(Debug, thiserror::Error)]
 pub enum SubjectError {
+    /// The rules that map principals to ids are invalid.
     #[error("{0}")]
     Rules(String),
+    /// The rules reject the principal.
     #[error("{principal}: {}", refusal.detail)]
     Unmapped { principal: String, refusal: Box<Refusal> },
 }
 
 impl Subject {
-    /// Reads `anyone`, `scheme:id`, or a principal, which the name rules of `context` map.
+    /// Parses `anyone`, `scheme:id`, or a Kerberos principal. A principal is mapped to an id by the name
+    /// rules of `context`.
     pub fn parse(text: &str, context: &DoctorContext) -> Result<Subject, SubjectError> {
         const SCHEMES: [&str; 5] = ["sasl", "digest", "ip", "x509", "world"];
         let text = if text == "anyone" { "world:anyone" } else { text };
@@ -48,17 +53,20 @@ impl Subject {
     }
 }
 
-/// Why a permission is granted or denied.
+/// The reason why a permission is granted or denied.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict<'a> {
+    /// `skipACL` is set, so everything is allowed.
     Unchecked,
+    /// The ACL is empty, which allows everything.
     EmptyList,
     GrantedBy(&'a Acl),
-    /// This entry matches the identity, but lacks the permission.
+    /// This entry matches the identity, but does not include the permission.
     NotInEntry(&'a Acl, i32),
-    /// This entry has the permission, and names the same user with another host, realm or password.
+    /// This entry includes the permission, but is for the same user name with a different host, realm or
+    /// password.
     OtherForm(&'a Acl),
-    /// Only these entries, if any, have the permission.
+    /// Only these entries for other identities include the permission. The list may be empty.
     OnlyOthers(Vec<Acl>),
 }
 
@@ -67,7 +75,7 @@ impl Verdict<'_> {
         matches!(self, Verdict::Unchecked | Verdict::EmptyList | Verdict::GrantedBy(_))
     }
 
-    /// `yes` or `no`.
+    /// Returns `yes` or `no`.
     pub fn answer(&self) -> &'static str {
         if self.is_granted() { "yes" } else { "no" }
     }
@@ -77,32 +85,35 @@ impl fmt::Display for Verdict<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let one = |entry: &Acl| shown(slice::from_ref(entry));
         match self {
-            Verdict::Unchecked => f.write_str("skipACL=yes: no ACL is checked"),
-            Verdict::EmptyList => f.write_str("the list is empty, which allows everybody everything"),
-            Verdict::GrantedBy(entry) => write!(f, "by {}", one(entry)),
+            Verdict::Unchecked => f.write_str("ACLs are not checked, because skipACL=yes"),
+            Verdict::EmptyList => f.write_str("the ACL is empty, which gives every client all permissions"),
+            Verdict::GrantedBy(entry) => write!(f, "granted by {}", one(entry)),
             Verdict::NotInEntry(entry, bit) => {
-                write!(f, "{} matches, and has no {}", one(entry), letters(*bit))
+                write!(f, "{} matches, but does not include the permission {}", one(entry), letters(*bit))
             }
             Verdict::OtherForm(entry) => write!(
                 f,
-                "{} is the same name in another form: ids are compared whole (acl.compare.shortName, \
-                 kerberos.removeHostFromPrincipal and kerberos.removeRealmFromPrincipal change that)",
+                "{} has the same user name, but does not match because the whole id is compared (to \
+                 change that, see acl.compare.shortName, kerberos.removeHostFromPrincipal and \
+                 kerberos.removeRealmFromPrincipal)",
                 one(entry)
             ),
-            Verdict::OnlyOthers(others) if others.is_empty() => f.write_str("nobody has it"),
-            Verdict::OnlyOthers(others) => write!(f, "only {} has it", shown(others)),
+            Verdict::OnlyOthers(others) if others.is_empty() => f.write_str("no entry grants this permission"),
+            Verdict::OnlyOthers(others) => write!(f, "granted only to {}", shown(others)),
         }
     }
 }
 
-/// The permission checks of one identity.
+/// Checks ACLs on behalf of one identity.
 pub struct Access {
     id: Id,
     providers: Providers,
 }
 
 impl Access {
-    /// Checks as the server of `context` would. Its configuration may be unknown, so every scheme counts as enabled.
+    /// Creates a checker that decides as the server described by `context` would.
+    ///
+    /// The server's configuration may be unknown, so every authentication scheme is treated as enabled.
     pub fn new(id: Id, context: &DoctorContext) -> Access {
         let providers = Providers {
             sasl: true,
@@ -113,7 +124,7 @@ impl Access {
         Access { id, providers }
     }
 
-    /// Checks as the server would once `skipACL` is removed.
+    /// Makes the checker ignore `skipACL`, so that it decides as the server would without that setting.
     pub fn enforced(mut self) -> Access {
         self.providers.skip_acl = false;
         self
@@ -123,18 +134,18 @@ impl Access {
         &self.id
     }
 
-    /// Whether an entry with this id applies to the identity.
+    /// Returns whether an ACL entry for `id` applies to this identity.
     pub fn matches(&self, id: &Id) -> bool {
         self.grants(&Acl { perms: perms::ALL, id: id.clone() }, perms::READ)
     }
 
-    /// Whether `id` names the same user in a form that does not match.
+    /// Returns whether `id` has the same scheme and user name as this identity, but still does not match it.
     pub fn is_other_form(&self, id: &Id) -> bool {
         let user = |id: &Id| id.id.split(['/', '@', ':']).next().unwrap_or_default().to_owned();
         id.scheme == self.id.scheme && user(id) == user(&self.id) && !self.matches(id)
     }
 
-    /// Decides on one permission bit.
+    /// Decides whether `acl` grants the single permission `bit`, and explains why.
     pub fn explain<'a>(&self, acl: &'a [Acl], bit: i32) -> Verdict<'a> {
         let having_it = || acl.iter().filter(|entry| entry.perms & bit != 0);
         if self.providers.skip_acl {

@@ -1,10 +1,11 @@
-//! `oxkeeper acl apply`: sets the ACLs of a plan, with a file that takes them back.
+//! `oxkeeper acl apply`: sets the ACLs listed in a plan, and writes an undo file that restores the old ones.
 //!
 //! # Invariants
 //!
-//! * The undo file holds a znode's old ACL, durably, before the new one is sent.
-//! * An ACL is set only at the version that was looked at, and only if the plan's `was` (if it has one) still holds.
-//! * A plan that would leave a znode without anybody who may change its ACL is refused as a whole.
+//! * A znode's old ACL is durably stored in the undo file before the new one is sent.
+//! * An ACL is set only if its version has not changed since it was read, and only if it equals the plan's
+//!   `was`, where the plan has one.
+//! * If any new ACL grants ADMIN to no identity, the whole plan is refused, unless `--no-admin` is given.
 
 use super::plan::{self, AclChange, is_masked, somebody_rules};
 use super::text::shown;
@@ -20,16 +21,18 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// Set the ACLs of a plan, and save the old ones
+/// Set the ACLs listed in a plan, and save the old ones
 ///
-/// A plan has one JSON object per line: {"path":"/a","acl":[{"scheme":"sasl","id":"hbase","perms":"cdrwa"}]}. An
-/// optional "was" names the ACL that is expected there. oxkeeper acl audit --plan writes a plan.
+/// A plan has one JSON object per line, such as
+/// `{"path":"/a","acl":[{"scheme":"sasl","id":"hbase","perms":"cdrwa"}]}`. If a line also has a "was" field,
+/// the znode is changed only if that is its current ACL. You can generate a plan with "oxkeeper acl audit
+/// --plan".
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper acl apply close.jsonl --dry-run --config /etc/oxkeeper/zoo.cfg
   oxkeeper acl apply close.jsonl --undo undo.jsonl --config /etc/oxkeeper/zoo.cfg")]
 pub struct ApplyArgs {
-    /// The file with the plan
+    /// The file that contains the plan
     pub plan: PathBuf,
     /// Print the changes without making them
     #[arg(long)]
@@ -37,22 +40,23 @@ pub struct ApplyArgs {
     /// Save the old ACLs in this new file, as a plan that restores them
     #[arg(long, value_name = "FILE", required_unless_present = "dry_run")]
     undo: Option<PathBuf>,
-    /// Accept a plan that leaves an ACL which only the super user can change
+    /// Allow new ACLs that grant ADMIN to no one, so that only the super user can change them afterwards
     #[arg(long)]
     no_admin: bool,
-    /// Take addresses, TLS and Kerberos settings from this zoo.cfg
+    /// Read the addresses and the TLS and Kerberos settings from this zoo.cfg
     #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
     config: Option<PathBuf>,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
 
-/// Applies; true if every line was, or was so already.
+/// Applies the plan. Returns `true` if no znode had to be skipped.
 pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Fault> {
     let changes = plan::read(&args.plan)?;
     if let Some(change) = changes.iter().find(|w| !somebody_rules(&w.acl)).filter(|_| !args.no_admin) {
         return Err(Fault::Refused(format!(
-            "nobody could change the ACL of {} any more: give somebody a, or say --no-admin; nothing was changed",
+            "the new ACL of {} grants ADMIN to no one, so only the super user could change it again: \
+             add the permission \"a\" to an entry, or pass --no-admin; nothing was changed",
             plain(&change.path)
         )));
     }
@@ -64,6 +68,8 @@ pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Fault> {
     let server = connection.connect_string();
     let session = connection.open(&server)?;
     let mut done = Done::default();
+    // If a batch fails, still print the summary and the undo command, because some ACLs may have been changed
+    // already.
     let mut result = Ok(());
     for some in changes.chunks(WALK_AHEAD) {
         result = batch(&session, some, undo.as_mut(), &mut done);
@@ -74,13 +80,14 @@ pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Fault> {
     session.close();
     let would = if args.dry_run { "would be " } else { "" };
     let Done { set, same, left } = done;
-    println!("ACLs on {server}: {would}set {set}, already so {same}, left as they are {left}");
+    println!("ACLs on {server}: {would}set {set}, already correct {same}, skipped {left}");
     if let Some(undo) = args.undo.as_ref().filter(|_| set > 0 && !args.dry_run) {
-        println!("to take it back: oxkeeper acl apply {} --undo <another file>", undo.display());
+        println!("to undo these changes, run: oxkeeper acl apply {} --undo <another file>", undo.display());
     }
     result.map(|()| left == 0)
 }
 
+/// The number of znodes with each outcome.
 #[derive(Default)]
 struct Done {
     set: u64,
@@ -88,7 +95,10 @@ struct Done {
     left: u64,
 }
 
-/// Looks at a few znodes, keeps what they have, sets what they shall have.
+/// Applies one batch of changes: reads the current ACLs, saves them in the undo file, and then sets the new
+/// ones.
+///
+/// In a dry run, `undo` is `None` and the changes are only printed.
 fn batch(
     session: &Blocking,
     changes: &[AclChange],
@@ -103,9 +113,9 @@ fn batch(
                 None => todo.push((change, now, stat.aversion)),
                 Some(why) => leave(change, why, done),
             },
-            Err(ClientError::Refused { code: Code::NoNode, .. }) => leave(change, "it does not exist", done),
+            Err(ClientError::Refused { code: Code::NoNode, .. }) => leave(change, "the znode does not exist", done),
             Err(ClientError::Refused { code: Code::NoAuth, .. }) => {
-                leave(change, "its ACL may not be read", done)
+                leave(change, "this user is not allowed to read its ACL", done)
             }
             Err(e) => return Err(e.into()),
         }
@@ -119,10 +129,12 @@ fn batch(
     };
     undo.keep(&todo)?;
     for (change, _, version) in todo {
+        // Passing the version that was read makes the request fail if another client has changed the ACL
+        // since then. The undo file would not restore that client's ACL.
         match session.wait(session.client().set_acl(&change.path, &change.acl, version)) {
             Ok(_) => done.set += 1,
             Err(ClientError::Refused { code, .. }) => {
-                leave(change, &format!("the server says {code:?}"), done)
+                leave(change, &format!("the server returned {code:?}"), done)
             }
             Err(e) => return Err(e.into()),
         }
@@ -130,20 +142,24 @@ fn batch(
     Ok(())
 }
 
+/// Returns the reason for skipping a change, given the znode's current ACL, or `None` if the change can be
+/// made.
 fn why_not(change: &AclChange, now: &[Acl]) -> Option<&'static str> {
+    // The undo file could not restore an ACL whose digests are masked.
     if now.iter().any(|a| is_masked(&a.id.scheme, &a.id.id)) {
-        return Some("its digests are masked: log in as somebody with ADMIN");
+        return Some("the server masks the digests in its ACL, so they cannot be saved: authenticate as a user \
+             with ADMIN permission");
     }
     let expected = change.was.as_ref().is_none_or(|was| was[..] == *now);
-    if expected { None } else { Some("it has another ACL than the plan expects") }
+    if expected { None } else { Some("its current ACL differs from the one that the plan expects") }
 }
 
 fn leave(change: &AclChange, why: &str, done: &mut Done) {
     done.left += 1;
-    println!("{}: left as it is: {why}", change.path.escape_debug());
+    println!("{}: skipped: {why}", change.path.escape_debug());
 }
 
-/// The file that takes everything back.
+/// The undo file, which is itself a plan that restores the old ACLs.
 struct Undo {
     file: File,
     path: PathBuf,
@@ -152,10 +168,11 @@ struct Undo {
 impl Undo {
     fn create(path: &Path) -> Result<Undo, Fault> {
         let file = OpenOptions::new().append(true).create_new(true).mode(0o600).open(path);
-        let file = file.map_err(|e| Fault::io("cannot make the undo file", path, &e))?;
+        let file = file.map_err(|e| Fault::io("cannot create the undo file", path, &e))?;
         Ok(Undo { file, path: path.to_owned() })
     }
 
+    /// Appends the reverse of each change to the file, and syncs it.
     fn keep(&mut self, todo: &[(&AclChange, Vec<Acl>, i32)]) -> Result<(), Fault> {
         let back = |(change, now, _): &(&AclChange, Vec<Acl>, i32)| {
             let back =

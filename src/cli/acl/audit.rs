@@ -1,8 +1,6 @@
-//! `oxkeeper acl audit`: where ACLs let in more, or fewer, than anybody can have meant.
+//! `oxkeeper acl audit`: finds ACLs that are probably more open or more restrictive than intended.
 //!
-//! # Invariants
-//!
-//! * Every znode is looked at; what may not be read is counted and said.
+//! Every znode in the subtree is examined. Znodes that cannot be read are counted and reported.
 
 use super::plan::AclChange;
 use super::survey::{Survey, Totals, closed, is_open, parse_owner};
@@ -17,39 +15,45 @@ use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
-/// Find ACLs that are too open, or that nobody can use
+/// Find ACLs that are too open, or that no client can use
 ///
-/// Reads a running ensemble (--server, --live), a data directory (--config, --data-dir) or an archive. Exits with
-/// status 0 if nothing was found, 1 if something was, and 2 if the tree cannot be read.
+/// Reads a running ensemble (--server, --live), a data directory (--config, --data-dir) or a backup
+/// (--archive).
+///
+/// Exits with status 0 if no problem was found, 1 if there are problems or some znodes could not be read, and
+/// 2 if the tree cannot be read at all.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper acl audit --live --config /etc/oxkeeper/zoo.cfg
   oxkeeper acl audit /app --server zk1:2181 --plan close.jsonl --owner sasl:app")]
 pub struct AuditArgs {
-    /// The root of the subtree
+    /// The root of the subtree to audit
     #[arg(default_value = "/")]
     pub path: String,
-    /// File with the existing principals, one per line; ACL entries for others are reported
+    /// A file that lists the existing principals, one per line; ACL entries for any other principal are
+    /// reported
     #[arg(long, value_name = "FILE")]
     principals: Option<PathBuf>,
-    /// Write a plan for oxkeeper acl apply that closes what anybody may change; needs --owner
+    /// Write a plan for "oxkeeper acl apply" that restricts the znodes that any client can change; requires
+    /// --owner
     #[arg(long, value_name = "FILE", requires = "owner")]
     plan: Option<PathBuf>,
-    /// The new owner of the znodes that the plan closes, such as sasl:hbase
+    /// The identity that gets all permissions on the znodes in the plan, such as sasl:hbase
     #[arg(long, value_name = "SCHEME:ID")]
     owner: Option<String>,
-    /// Leave ephemeral znodes out
+    /// Skip ephemeral znodes
     #[arg(long)]
     no_ephemerals: bool,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
-    /// Which tree.
+    /// The tree to audit.
     #[command(flatten)]
     tree: TreeArgs,
 }
 
-/// Surveys the tree. Returns true if nothing was found.
+/// Audits the tree and prints the result. Returns `true` if every znode could be read and no problem was
+/// found.
 pub fn run(args: &AuditArgs, property: &[String]) -> Result<bool, Fault> {
     let owner =
         args.owner.as_deref().map(parse_owner).transpose().map_err(|e| Fault::Usage(e.to_string()))?;
@@ -57,7 +61,7 @@ pub fn run(args: &AuditArgs, property: &[String]) -> Result<bool, Fault> {
     let mut plan = match &args.plan {
         Some(path) => {
             let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-            Some(BufWriter::new(file.map_err(|e| Fault::io("cannot make the plan", path, &e))?))
+            Some(BufWriter::new(file.map_err(|e| Fault::io("cannot create the plan file", path, &e))?))
         }
         None => None,
     };
@@ -79,7 +83,7 @@ pub fn run(args: &AuditArgs, property: &[String]) -> Result<bool, Fault> {
     })?;
     if let (Some(plan), Some(path)) = (&mut plan, &args.plan) {
         let synced = plan.flush().and_then(|()| plan.get_ref().sync_all());
-        synced.map_err(|e| Fault::io("cannot write the plan", path, &e))?;
+        synced.map_err(|e| Fault::io("cannot write the plan file", path, &e))?;
     }
     let totals = survey.finish();
     if args.json {
@@ -90,6 +94,7 @@ pub fn run(args: &AuditArgs, property: &[String]) -> Result<bool, Fault> {
     Ok(totals.problems.is_empty() && forbidden == 0)
 }
 
+/// Reads the file given to `--principals`, skipping empty lines and comments.
 fn principals(path: &std::path::Path) -> Result<BTreeSet<String>, Fault> {
     let text = std::fs::read_to_string(path).map_err(|e| Fault::io("cannot read", path, &e))?;
     let lines = text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#'));
@@ -110,14 +115,15 @@ fn print_text(args: &AuditArgs, totals: &Totals, forbidden: u64, planned: u64) -
     let mut out = std::io::stdout().lock();
     writeln!(out, "{} znodes below {}", totals.znodes, args.path.escape_debug())?;
     if forbidden > 0 {
-        writeln!(out, "{forbidden} could not be looked at: log in as super to see all")?;
+        writeln!(out, "{forbidden} znodes could not be read because of their ACLs: authenticate as the super user \
+             to include them")?;
     }
     for (problem, found) in &totals.problems {
         let (name, meaning, cure) = problem.text();
-        writeln!(out, "{name}: {} znodes; {meaning}. Cure: {cure}", found.count)?;
+        writeln!(out, "{name}: {} znodes; {meaning}. Remedy: {cure}", found.count)?;
         found.examples.iter().try_for_each(|example| writeln!(out, "    {example}"))?;
     }
-    writeln!(out, "identities by the number of their entries:")?;
+    writeln!(out, "number of ACL entries per identity:")?;
     let mut identities: Vec<(&String, &u64)> = totals.identities.iter().collect();
     identities.sort_by_key(|(_, count)| Reverse(**count));
     for (name, count) in identities {
@@ -128,7 +134,8 @@ fn print_text(args: &AuditArgs, totals: &Totals, forbidden: u64, planned: u64) -
     }
     if let Some(plan) = &args.plan {
         let plan = plan.display();
-        writeln!(out, "{plan}: {planned} lines; look at it, then oxkeeper acl apply {plan} --dry-run")?;
+        writeln!(out, "{plan}: {planned} changes planned; review the file, then run oxkeeper acl apply {plan} \
+             --dry-run")?;
     }
     Ok(())
 }

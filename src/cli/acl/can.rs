@@ -1,4 +1,5 @@
-//! `oxkeeper acl can <principal> <permission> <path>`: yes or no, and which entry decides.
+//! `oxkeeper acl can <principal> <permission> <path>`: reports whether a principal has a permission on a
+//! znode, and which ACL entry is responsible.
 
 use super::access::{Access, Subject, SubjectError};
 use super::plan::bits;
@@ -12,35 +13,38 @@ use std::path::PathBuf;
 
 /// Explain whether a principal has a permission on a znode
 ///
-/// The permissions create and delete apply to the znode's children; to delete the znode itself, ask about its
-/// parent. Exits with status 0 for yes, 1 for no, and 2 if the ACL cannot be read.
+/// The create and delete permissions apply to a znode's children. To find out whether a znode can be deleted,
+/// check the delete permission on its parent.
+///
+/// Exits with status 0 if the permission is granted, 1 if it is denied, and 2 if the ACL cannot be read.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper acl can hbase/h1@EXAMPLE.COM write /hbase --live --config /etc/oxkeeper/zoo.cfg")]
 pub struct CanArgs {
-    /// A Kerberos principal, scheme:id, or anyone
+    /// A Kerberos principal, an identity in the form scheme:id, or "anyone"
     #[arg(value_name = "PRINCIPAL")]
     who: String,
-    /// read, write, create, delete, admin, or letters of cdrwa
+    /// One of read, write, create, delete and admin, or any combination of the letters cdrwa
     permission: String,
-    /// The znode
+    /// The path of the znode
     path: String,
-    /// Take the name rules and ACL settings from this zoo.cfg [default: --config]
+    /// Read the principal mapping rules and ACL settings from this zoo.cfg [default: the file given to
+    /// --config]
     #[arg(long, value_name = "ZOO_CFG")]
     rules: Option<PathBuf>,
-    /// Which tree.
+    /// The tree that contains the znode.
     #[command(flatten)]
     tree: TreeArgs,
 }
 
-/// Looks; true if it is allowed.
+/// Prints the decision on each requested permission. Returns `true` if all of them are granted.
 pub fn run(args: &CanArgs, property: &[String]) -> Result<bool, Fault> {
     let wanted = permission(&args.permission)?;
     let rules = args.rules.clone().or_else(|| args.tree.data.config.clone());
     let here = DoctorContext::new(rules, property, None);
     let subject = Subject::parse(&args.who, &here).map_err(fault)?;
     if let Some(principal) = &subject.principal {
-        println!("{} is sasl:{}", plain(principal), plain(&subject.id.id));
+        println!("{} maps to sasl:{}", plain(principal), plain(&subject.id.id));
     }
     let Some(acl) = args.tree.acl_of(property, &args.path)? else {
         return Err(Fault::Refused(format!("{} does not exist", plain(&args.path))));
@@ -53,10 +57,10 @@ pub fn run(args: &CanArgs, property: &[String]) -> Result<bool, Fault> {
         let verdict = access.explain(&acl, permission.bit);
         all &= verdict.is_granted();
         let hint =
-            if permission.bit == perms::DELETE { "; for the znode itself ask for its parent" } else { "" };
+            if permission.bit == perms::DELETE { "; to delete this znode itself, check its parent" } else { "" };
         println!("{}: {} ({}{hint}): {verdict}", permission.name, verdict.answer(), permission.allows);
     }
-    println!("{} has {}", plain(&args.path), shown(&acl));
+    println!("the ACL of {} is {}", plain(&args.path), shown(&acl));
     Ok(all)
 }
 
@@ -64,7 +68,8 @@ fn permission(text: &str) -> Result<i32, Fault> {
     match PERMISSIONS.iter().find(|permission| permission.name == text) {
         Some(permission) => Ok(permission.bit),
         None => bits(text).ok().filter(|b| *b != 0).ok_or_else(|| {
-            Fault::Usage(format!("{}: read, write, create, delete, admin, or letters of cdrwa", plain(text)))
+            Fault::Usage(format!("invalid permission {}: expected read, write, create, delete, admin, or a combination \
+                 of the letters cdrwa", plain(text)))
         }),
     }
 }
@@ -73,7 +78,7 @@ fn fault(error: SubjectError) -> Fault {
     match error {
         SubjectError::Rules(what) => Fault::Usage(what),
         SubjectError::Unmapped { principal, refusal } => Fault::Refused(format!(
-            "{0} would not be let in: {1}; oxkeeper doctor map {0} says why",
+            "{0} would fail to authenticate: {1}; run oxkeeper doctor map {0} to see why",
             plain(&principal),
             refusal.detail
         )),

@@ -1,8 +1,9 @@
-//! `oxkeeper acl`: what the ACLs of a tree allow, whom, and a plan that changes them.
+//! `oxkeeper acl`: audits the ACLs of a tree, explains what they allow, and changes them according to a plan.
 //!
 //! # Invariants
 //!
-//! * `audit` and `can` only read. `apply` changes nothing that its undo file does not hold durably.
+//! * `audit` and `can` only read.
+//! * `apply` changes an ACL only after the old one is durably stored in the undo file.
 //! * Password digests are never printed.
 
 pub(in crate::cli) mod access;
@@ -15,7 +16,7 @@ pub(in crate::cli) mod text;
 
 use clap::{Args, Subcommand};
 
-/// Exit code of what could not be done.
+/// Exit status when the command could not be carried out.
 const FAILED: i32 = 2;
 
 /// Audit, explain or change the ACLs of a tree
@@ -23,7 +24,7 @@ const FAILED: i32 = 2;
 pub struct AclArgs {
     #[command(subcommand)]
     what: What,
-    /// Set a property of Java's client
+    /// Set a system property of ZooKeeper's Java client
     #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = super::connection::HEADING, global = true)]
     property: Vec<String>,
 }
@@ -35,7 +36,7 @@ enum What {
     Apply(apply::ApplyArgs),
 }
 
-/// Runs `oxkeeper acl`; returns the exit code.
+/// Runs `oxkeeper acl` and returns the exit status.
 pub fn run(args: &AclArgs) -> i32 {
     let done = match &args.what {
         What::Audit(audit) => audit::run(audit, &args.property),

@@ -1,8 +1,9 @@
-//! A plan: one JSON object a line, a znode and the ACL it shall have.
+//! Reads and writes ACL plans. A plan has one JSON object per line, which gives a znode and its new ACL.
 //!
 //! # Invariants
 //!
-//! * What was read can be set: a path, a list that is not empty, permissions, no masked digest.
+//! * A plan is validated completely before any of it is applied. Every change that [`read`] returns has a
+//!   valid path, a non-empty ACL, valid permissions and no masked digest.
 
 use super::text::{PERMISSIONS, letters};
 use crate::cli::fault::{Fault, plain};
@@ -15,7 +16,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, ErrorKind, Read as _};
 use std::path::Path;
 
-/// An entry of an ACL as a plan has it.
+/// The JSON form of an ACL entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EntryText {
@@ -24,58 +25,62 @@ pub struct EntryText {
     perms: String,
 }
 
-/// A line of a plan.
+/// The JSON form of one line of a plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Line {
-    /// The znode.
+    /// The path of the znode.
     pub path: String,
-    /// The ACL it shall have.
+    /// The new ACL.
     acl: Vec<EntryText>,
-    /// The ACL it must have before; without it, any.
+    /// The ACL that the znode must currently have. If this is absent, any ACL is replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
     was: Option<Vec<EntryText>>,
 }
 
-/// A znode and what shall become of it.
+/// A validated change to the ACL of one znode.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AclChange {
-    /// The znode.
+    /// The path of the znode.
     pub path: String,
-    /// The ACL it shall have.
+    /// The new ACL.
     pub acl: Vec<Acl>,
-    /// The ACL it must have before.
+    /// The ACL that the znode must currently have, or `None` to replace any ACL.
     pub was: Option<Vec<Acl>>,
 }
 
 impl AclChange {
-    /// Its line of a plan.
+    /// Formats the change as a line of a plan, without the line feed.
     pub fn to_line(&self) -> String {
         let line =
             Line { path: self.path.clone(), acl: texts(&self.acl), was: self.was.as_deref().map(texts) };
-        // Texts alone: nothing that JSON cannot say.
+        // Serialization cannot fail, because all values are strings.
         serde_json::to_string(&line).unwrap_or_default()
     }
 
     fn of(line: Line) -> Result<AclChange, String> {
-        path::validate(&line.path).map_err(|e| format!("the path is none of a znode: {e:?}"))?;
+        path::validate(&line.path).map_err(|e| format!("invalid znode path: {e:?}"))?;
         let acl = entries(&line.acl)?;
         line.acl.iter().try_for_each(|entry| scheme(&entry.scheme))?;
         if acl.is_empty() {
-            return Err("the ACL is empty, which would allow everybody everything".to_owned());
+            return Err("the ACL is empty, which would give every client all permissions".to_owned());
         }
         Ok(AclChange { path: line.path, acl, was: line.was.as_deref().map(entries).transpose()? })
     }
 }
 
-/// Servers tell schemes apart by each letter: one that was typed otherwise would be refused in the middle of the plan.
+/// Rejects a scheme that is malformed, or that differs from a built-in one only in case or surrounding
+/// whitespace.
+///
+/// Servers compare schemes exactly, so such an entry would otherwise be refused when the plan is already
+/// partly applied. Any other name is accepted, because it may belong to a custom provider.
 fn scheme(text: &str) -> Result<(), String> {
     const KNOWN: [&str; 6] = ["world", "auth", "digest", "ip", "sasl", "x509"];
     let meant = text.trim().to_lowercase();
     match KNOWN.iter().find(|known| **known == meant && **known != text) {
-        Some(known) => Err(format!("there is no scheme {text:?}: write {known}")),
+        Some(known) => Err(format!("unknown scheme {text:?}: write {known} instead")),
         None if text.is_empty() || !text.chars().all(|c| c.is_ascii_graphic()) => {
-            Err(format!("there is no scheme {text:?}: write one such as {}", KNOWN.join(", ")))
+            Err(format!("invalid scheme {text:?}: use a scheme such as {}", KNOWN.join(", ")))
         }
         None => Ok(()),
     }
@@ -90,39 +95,42 @@ fn texts(list: &[Acl]) -> Vec<EntryText> {
 fn entries(list: &[EntryText]) -> Result<Vec<Acl>, String> {
     let entry = |e: &EntryText| {
         if is_masked(&e.scheme, &e.id) {
-            return Err("a digest is masked (:x): read the ACLs as somebody with ADMIN".to_owned());
+            return Err("a digest is masked (it ends with :x): read the ACLs as a user with ADMIN permission to \
+                 get the real digests".to_owned());
         }
         Ok(Acl { perms: bits(&e.perms)?, id: Id::new(e.scheme.as_str(), e.id.as_str()) })
     };
     list.iter().map(entry).collect()
 }
 
-/// Does a client without ADMIN see such an id in the place of a digest?
+/// Returns whether the id is a masked digest (`user:x`), which the server shows to clients without ADMIN
+/// permission.
 pub fn is_masked(scheme: &str, id: &str) -> bool {
     scheme == "digest" && id.ends_with(":x")
 }
 
-/// Letters of `cdrwa` as bits.
+/// Converts a combination of the letters `cdrwa` to permission bits.
 pub fn bits(text: &str) -> Result<i32, String> {
     let bit = |c: char| PERMISSIONS.iter().find(|p| p.letter == c).map(|p| p.bit);
     let all = text
         .chars()
-        .map(|c| bit(c).ok_or_else(|| format!("{}: permissions are letters of cdrwa", plain(text))));
+        .map(|c| bit(c).ok_or_else(|| format!("invalid permissions {}: use only the letters cdrwa", plain(text))));
     all.collect::<Result<Vec<i32>, String>>().map(|bits| bits.into_iter().fold(0, |a, b| a | b))
 }
 
-/// Does anybody hold ADMIN?
+/// Returns whether any entry grants the ADMIN permission.
 pub fn somebody_rules(list: &[Acl]) -> bool {
     list.iter().any(|a| a.perms & perms::ADMIN != 0)
 }
 
-/// Opens a plan behind its byte order mark, if it has one.
+/// Opens a plan, checks its size, and skips its byte order mark if it has one.
 fn open(file: &Path) -> Result<impl BufRead, Fault> {
     let open = File::open(file).map_err(|e| Fault::io("cannot read", file, &e))?;
     let len = open.metadata().map_err(|e| Fault::io("cannot read", file, &e))?.len();
     if len > ACL_PLAN_BYTES as u64 {
         let what =
-            format!("{}: {len} bytes, at most {ACL_PLAN_BYTES} are read: split the plan", file.display());
+            format!("{}: the plan has {len} bytes, but the limit is {ACL_PLAN_BYTES}: split it into several \
+                 plans", file.display());
         return Err(Fault::Usage(what));
     }
     let mut lines = BufReader::new(open.take(ACL_PLAN_BYTES as u64));
@@ -135,7 +143,7 @@ fn open(file: &Path) -> Result<impl BufRead, Fault> {
     Ok(lines)
 }
 
-/// Reads a plan whole.
+/// Reads and validates a whole plan. Empty lines and lines that start with `#` are skipped.
 pub fn read(file: &Path) -> Result<Vec<AclChange>, Fault> {
     let (mut changes, mut seen) = (Vec::new(), HashSet::new());
     for (i, text) in open(file)?.lines().enumerate() {
@@ -145,7 +153,7 @@ pub fn read(file: &Path) -> Result<Vec<AclChange>, Fault> {
         let text = match text {
             Ok(text) => text,
             Err(e) if e.kind() == ErrorKind::InvalidData => {
-                return Err(wrong("its letters are not in UTF-8: save the plan as UTF-8".to_owned()));
+                return Err(wrong("the line is not valid UTF-8: save the plan as UTF-8".to_owned()));
             }
             Err(e) => return Err(Fault::io("cannot read", file, &e)),
         };
@@ -153,10 +161,10 @@ pub fn read(file: &Path) -> Result<Vec<AclChange>, Fault> {
             continue;
         }
         let line: Line = serde_json::from_str(&text)
-            .map_err(|e| wrong(format!("{e} (each line is one JSON object, whole)")))?;
+            .map_err(|e| wrong(format!("{e} (each line must be one complete JSON object)")))?;
         let change = AclChange::of(line).map_err(wrong)?;
         if !seen.insert(change.path.clone()) {
-            return Err(wrong(format!("{} comes twice", plain(&change.path))));
+            return Err(wrong(format!("{} appears more than once", plain(&change.path))));
         }
         changes.push(change);
     }
@@ -199,7 +207,7 @@ mod tests {
             let entry = EntryText { scheme: scheme.into(), id: "app".into(), perms: "r".into() };
             AclChange::of(Line { path: "/a".into(), acl: vec![entry], was: None })
         };
-        assert!(of("sasl").is_ok() && of("mykdc").is_ok(), "a provider of one's own has its own name");
+        assert!(of("sasl").is_ok() && of("mykdc").is_ok(), "a custom provider may use any scheme name");
         for (typed, cure) in
             [("SASL", "write sasl"), (" sasl", "write sasl"), ("", "such as"), ("ｓasl", "such as")]
         {

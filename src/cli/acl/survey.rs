@@ -1,6 +1,8 @@
-//! Judges the ACLs of a tree and closes the open ones. `acl audit` and its alias `doctor acl-audit` print the results.
+//! Finds problems in the ACLs of a tree, and computes restricted replacements for ACLs that are too open.
+//! `acl audit` and its alias `doctor acl-audit` print the results.
 //!
-//! Memory does not grow with the tree: a survey keeps counts, a few examples and a bounded number of identities.
+//! Memory use does not grow with the tree: a survey keeps only counts, a few examples and a limited number of
+//! identities.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +14,10 @@ use crate::limits::{AUDIT_EXAMPLES, AUDIT_IDENTITIES};
 use crate::tree::CONFIG_PATH;
 use crate::types::{Acl, Id, perms};
 
-/// Permissions that only named identities should have.
+/// The permissions that allow changes. They should only be granted to specific identities.
 const CHANGES: i32 = perms::WRITE | perms::CREATE | perms::DELETE | perms::ADMIN;
 
-/// What can be wrong with an ACL.
+/// A kind of problem that an ACL can have.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Problem {
     Empty,
@@ -30,71 +32,74 @@ pub enum Problem {
 }
 
 impl Problem {
-    /// Name, meaning and remedy.
+    /// Returns the problem's name, description and remedy.
     pub fn text(self) -> (&'static str, &'static str, &'static str) {
         match self {
-            Problem::Empty => ("empty", "the list is empty: anybody may do everything", "set an ACL"),
+            Problem::Empty => ("empty", "the ACL is empty, so every client has all permissions", "set an ACL"),
             Problem::WorldWritable => (
                 "world-writable",
-                "anybody may set data, create or delete children, or set the ACL",
-                "acl audit --plan <file> --owner <scheme:id>, then acl apply <file>",
+                "any client can set the data, create or delete children, or set the ACL",
+                "run oxkeeper acl audit --plan <file> --owner <scheme:id>, then oxkeeper acl apply <file>",
             ),
             Problem::NoAdmin => (
                 "no-admin",
-                "nobody may change the ACL any more",
-                "as super, or with oxkeeper rescue: setAcl",
+                "no entry grants ADMIN, so only the super user can change the ACL",
+                "run setAcl as the super user, or in a session that oxkeeper rescue has given super \
+                 user rights",
             ),
             Problem::EveryAddress => (
                 "every-address",
-                "an ip entry covers every address: the same as anybody",
-                "name a smaller network",
+                "an ip entry matches every address, so any client can make changes",
+                "restrict the entry to a smaller network",
             ),
             Problem::UnknownScheme => (
                 "unknown-scheme",
-                "the scheme of an entry is none that a server has built in: it gives nobody anything",
+                "an entry uses a scheme that is not built into the server, so it grants nothing",
                 "remove the entry, or register its provider",
             ),
             Problem::BadId => (
                 "bad-id",
-                "the id of an entry is none of its scheme: it gives nobody anything",
+                "the id of an entry is not valid for its scheme, so the entry grants nothing",
                 "correct the entry",
             ),
             Problem::Orphan => {
-                ("orphan", "an entry names somebody who is not in --principals", "remove or rename the entry")
+                ("orphan", "an entry is for a principal that is not listed in the --principals file", "remove or rename the entry")
             }
-            Problem::NoPermission => ("no-permission", "an entry gives no permission", "remove the entry"),
-            Problem::Twice => ("twice", "one identity stands in several entries", "join them"),
+            Problem::NoPermission => ("no-permission", "an entry grants no permissions", "remove the entry"),
+            Problem::Twice => ("twice", "the same identity appears in several entries", "merge the entries"),
         }
     }
 }
 
-/// The znodes that have one [`Problem`].
+/// The znodes that have one kind of [`AclProblem`].
 #[derive(Default)]
 pub struct Occurrences {
     pub count: u64,
-    /// The first paths, each with its ACL.
+    /// The first few paths, each followed by its ACL.
     pub examples: Vec<String>,
 }
 
-/// What a survey has counted.
+/// The results of a survey.
 #[derive(Default)]
 pub struct Totals {
     pub znodes: u64,
     pub problems: BTreeMap<Problem, Occurrences>,
-    /// The number of entries that name each identity.
+    /// The number of ACL entries for each identity.
     pub identities: BTreeMap<String, u64>,
-    /// Entries of the identities beyond [`AUDIT_IDENTITIES`].
+    /// The number of ACL entries for identities that were not tracked because [`AUDIT_IDENTITIES`] was
+    /// reached.
     pub other_identities: u64,
 }
 
-/// A survey in progress.
+/// Collects the problems and identities in the ACLs that are added to it.
 pub struct Survey {
     known: Option<BTreeSet<String>>,
     totals: Totals,
 }
 
 impl Survey {
-    /// With `known` principals, entries that name anybody else are reported as orphans.
+    /// Creates an empty survey. If `known` principals are given, entries for any other principal are reported
+    /// as orphans.
     pub fn new(known: Option<BTreeSet<String>>) -> Survey {
         Survey { known, totals: Totals::default() }
     }
@@ -103,7 +108,8 @@ impl Survey {
         self.totals.znodes += 1;
         let mut problems = self.judge(acl);
         if path == CONFIG_PATH {
-            // The server creates this znode read-only; only reconfig changes it.
+            // The server creates this znode with a read-only ACL on purpose, because only `reconfig` changes
+            // it.
             problems.remove(&Problem::NoAdmin);
         }
         for problem in problems {
@@ -155,7 +161,8 @@ impl Survey {
         problems
     }
 
-    /// The problem with the id of an entry, if it has one.
+    /// Returns the problem with the id of an entry, if there is one. `is_open` is whether the entry lets any
+    /// client make changes.
     fn judge_id(&self, scheme: &str, id: &str, is_open: bool) -> Option<Problem> {
         match scheme {
             "world" if id != "anyone" => Some(Problem::BadId),
@@ -168,7 +175,8 @@ impl Survey {
         }
     }
 
-    /// Whether the id is missing from the known principals, which may give the whole id or its first component.
+    /// Returns whether the id is missing from the known principals. A principal may be listed by its whole id
+    /// or by its first component, the user name.
     fn is_orphan(&self, scheme: &str, id: &str) -> bool {
         let Some(known) = &self.known else { return false };
         let first = match scheme {
@@ -180,25 +188,28 @@ impl Survey {
     }
 }
 
-/// All schemes that a server has built in.
+/// Returns providers with all built-in schemes enabled.
 fn every_scheme() -> Providers {
     Providers { digest: Some(DigestAlgorithm::Sha1), sasl: true, x509: true, ..Providers::default() }
 }
 
 fn lets_anybody_change(entry: &Acl) -> bool {
     let Id { scheme, id } = &entry.id;
-    // The server reads the mask as a number, so `/00` and `/+0` match every address too.
+    // The server parses the prefix length as a number, so `/00` and `/+0` also match every address.
     let has_empty_mask = || id.split_once('/').is_some_and(|(_, bits)| bits.parse() == Ok(0_i64));
     let is_anybody = scheme == "world" || (scheme == "ip" && has_empty_mask());
     is_anybody && entry.perms & CHANGES != 0
 }
 
-/// Whether anybody may change a znode with this ACL.
+/// Returns whether this ACL lets any client change the znode.
 pub fn is_open(acl: &[Acl]) -> bool {
     acl.is_empty() || acl.iter().any(lets_anybody_change)
 }
 
-/// The ACL that replaces an open one: the owner may do everything, and anybody may still read what he could read.
+/// Returns the replacement for an ACL that lets any client change the znode.
+///
+/// `owner` gets all permissions. Entries that apply to every client keep only their read permission, and all
+/// other entries are unchanged.
 pub fn closed(acl: &[Acl], owner: &Id) -> Vec<Acl> {
     let mut list = vec![Acl { perms: perms::ALL, id: owner.clone() }];
     for entry in acl.iter().filter(|entry| entry.id.scheme != "world" && entry.id != *owner) {
@@ -215,12 +226,12 @@ pub fn closed(acl: &[Acl], owner: &Id) -> Vec<Acl> {
     list
 }
 
-/// The argument of `--owner` does not name a particular identity.
+/// The argument of `--owner` is not a specific identity in the form `scheme:id`.
 #[derive(Debug, thiserror::Error)]
-#[error("--owner {0}: give scheme:id, such as sasl:hbase")]
+#[error("--owner {0}: expected a specific identity in the form scheme:id, such as sasl:hbase")]
 pub struct BadOwner(String);
 
-/// Reads the argument of `--owner`.
+/// Parses the argument of `--owner`.
 pub fn parse_owner(text: &str) -> Result<Id, BadOwner> {
     match text.split_once(':') {
         Some((scheme, id)) if !id.is_empty() && scheme != "world" => Ok(Id::new(scheme, id)),

@@ -1,10 +1,10 @@
-//! ACLs as text: for people, and for commands that an operator pastes.
+//! Formats ACLs as text, both for display and for commands that an operator can paste into a shell.
 
 use crate::cli::fault::plain;
 use crate::cli::shell;
 use crate::types::{Acl, perms};
 
-/// A permission bit and its spellings.
+/// A permission bit, with its letter, its name and a description of what it allows.
 pub struct Permission {
     pub bit: i32,
     pub letter: char,
@@ -12,7 +12,7 @@ pub struct Permission {
     pub allows: &'static str,
 }
 
-/// In the order of `cdrwa`.
+/// All permissions, in the order `cdrwa`.
 pub const PERMISSIONS: [Permission; 5] = [
     Permission { bit: perms::CREATE, letter: 'c', name: "create", allows: "create children" },
     Permission { bit: perms::DELETE, letter: 'd', name: "delete", allows: "delete children" },
@@ -21,7 +21,7 @@ pub const PERMISSIONS: [Permission; 5] = [
     Permission { bit: perms::ADMIN, letter: 'a', name: "admin", allows: "set the ACL" },
 ];
 
-/// Permission bits as letters.
+/// Formats permission bits as a combination of the letters `cdrwa`.
 pub fn letters(bits: i32) -> String {
     PERMISSIONS
         .iter()
@@ -30,16 +30,18 @@ pub fn letters(bits: i32) -> String {
         .collect()
 }
 
-/// A list for people: escaped, and without password hashes.
+/// Formats an ACL for display, with ids escaped and password hashes omitted.
 pub fn shown(list: &[Acl]) -> String {
     let one = |a: &Acl| format!("{}:{}:{}", plain(&a.id.scheme), plain(a.id.name()), letters(a.perms));
     if list.is_empty() { "(empty)".to_owned() } else { list.iter().map(one).collect::<Vec<_>>().join(",") }
 }
 
-/// A list as the argument of `setAcl`, if it can be printed and `setAcl` reads it back unchanged.
+/// Formats an ACL as the argument of `setAcl`. Returns `None` if it cannot be printed safely, or if `setAcl`
+/// would not parse it back to the same ACL.
 ///
-/// That syntax has no escape for the comma between entries, so an id with a comma would become other entries. A digest
-/// is either a secret or, when it was read without the admin permission, only a mask.
+/// The `setAcl` syntax cannot escape the comma that separates entries, so an id that contains a comma would
+/// be split into different entries. ACLs with a digest are never formatted, because a digest is either a
+/// secret or, if it was read without the ADMIN permission, only a mask.
 pub fn set_acl_argument(list: &[Acl]) -> Option<String> {
     let entry = |a: &Acl| format!("{}:{}:{}", a.id.scheme, a.id.id, letters(a.perms));
     let text = list.iter().map(entry).collect::<Vec<_>>().join(",");
@@ -49,7 +51,7 @@ pub fn set_acl_argument(list: &[Acl]) -> Option<String> {
     (is_printable && parsed == list && complaints.is_empty()).then_some(text)
 }
 
-/// One word for a POSIX shell.
+/// Quotes text as a single word for a POSIX shell, if it needs quoting.
 pub fn quoted(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-:,@=%+".contains(c);
     if text.chars().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }

@@ -1,9 +1,10 @@
-//! Moving bytes with their checksums, at a pace that leaves disk and processor to a server.
+//! Building blocks for copying archive members: checksums, a rate limiter that leaves disk and CPU capacity
+//! for a running server, and atomic creation of files.
 //!
 //! # Invariants
 //!
-//! * Memory is one block, whatever the length.
-//! * A file that is written is durable before it has its name.
+//! * A copy holds one block in memory, regardless of the file's length.
+//! * A new file is durable before it gets its final name.
 
 use super::manifest::{FileSums, hex};
 use crate::cli::fault::Fault;
@@ -16,7 +17,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Checksums of a member under way.
+/// Incrementally computes the checksums of a member: a SHA-256 of the whole file, and a CRC-32 of each block.
 pub struct Sums {
     sha: Sha256,
     block: crc32fast::Hasher,
@@ -32,7 +33,7 @@ impl Default for Sums {
 }
 
 impl Sums {
-    /// Takes the next bytes into account.
+    /// Adds the next bytes of the member.
     pub fn take(&mut self, mut bytes: &[u8]) {
         self.sha.update(bytes);
         self.size += bytes.len() as u64;
@@ -53,12 +54,12 @@ impl Sums {
         self.in_block = 0;
     }
 
-    /// Bytes so far.
+    /// Returns the number of bytes added so far.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// What the manifest says of the member.
+    /// Returns the member's size and checksums for the manifest.
     pub fn finish(mut self, name: String) -> FileSums {
         if self.in_block > 0 {
             self.close_block();
@@ -67,7 +68,7 @@ impl Sums {
     }
 }
 
-/// Holds a rate by sleeping.
+/// Limits the average transfer rate by sleeping.
 pub struct Pace {
     rate: Option<u64>,
     begun: Instant,
@@ -75,25 +76,27 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// So many bytes a second at most; `None`: as fast as it goes.
+    /// Creates a throttle for `rate` bytes per second. `None` or zero means no limit.
     pub fn new(rate: Option<u64>) -> Pace {
         Pace { rate: rate.filter(|r| *r > 0), begun: clock::mono(), moved: 0 }
     }
 
-    /// So many bytes were moved.
+    /// Records that `bytes` were transferred, and sleeps if the transfer is ahead of the allowed rate.
     pub fn by(&mut self, bytes: usize) {
         self.moved += bytes as u64;
         let Some(rate) = self.rate else { return };
         let micros = u128::from(self.moved) * 1_000_000 / u128::from(rate);
         let due = self.begun + Duration::from_micros(u64::try_from(micros).unwrap_or(u64::MAX));
         let ahead = due.since(clock::mono());
+        // Let small delays accumulate, instead of sleeping after every record.
         if ahead > Duration::from_millis(2) {
             std::thread::sleep(ahead);
         }
     }
 }
 
-/// Hands `len` bytes of a file on, from `at`.
+/// Reads `len` bytes of a file, starting at offset `at`, and passes them to `to` one block at a time. `path`
+/// is only used in error messages.
 pub fn copy<F: DiskFile>(
     from: &F,
     path: &Path,
@@ -110,10 +113,11 @@ pub fn copy<F: DiskFile>(
         let part = buf.get_mut(..want).unwrap_or(&mut []);
         let n = from.read_at(part, at + done).map_err(|e| Fault::io("cannot read", path, &e))?;
         let Some(bytes) = part.get(..n).filter(|b| !b.is_empty()) else {
-            let what = format!("{} became shorter while it was read", path.display());
-            return Err(Fault::Refused(format!("{what}; run it again")));
+            let what = format!("{} was truncated while it was being read", path.display());
+            return Err(Fault::Refused(format!("{what}; run the command again")));
         };
         to(bytes)?;
+        // Drop the block from the page cache, so that it does not displace the server's data.
         from.forget(at + done, n as u64);
         done += n as u64;
         pace.by(n);
@@ -121,7 +125,8 @@ pub fn copy<F: DiskFile>(
     Ok(())
 }
 
-/// A new file: under another name until it is complete and durable, synced on the way.
+/// A file that is being written. It has a temporary name until it is complete and durable, and is removed if
+/// it is dropped before then.
 pub struct NewFile<D: Disk> {
     disk: D,
     path: PathBuf,
@@ -133,14 +138,15 @@ pub struct NewFile<D: Disk> {
 }
 
 impl<D: Disk> NewFile<D> {
-    /// Begins the file `path`, which must not exist.
+    /// Starts writing the file `path`, which must not exist yet.
     pub fn begin(disk: &D, path: &Path) -> Result<NewFile<D>, Fault> {
         let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
         let tmp = path.with_file_name(format!("{}{name}", crate::storage::names::UNDER_CONSTRUCTION));
-        let io = |e: io::Error| Fault::io("cannot make", &tmp, &e);
+        let io = |e: io::Error| Fault::io("cannot create", &tmp, &e);
         if disk.exists(path).map_err(io)? {
-            return Err(Fault::Refused(format!("{} exists already; nothing was changed", path.display())));
+            return Err(Fault::Refused(format!("{} already exists; nothing was changed", path.display())));
         }
+        // An interrupted run may have left its temporary file.
         if disk.exists(&tmp).map_err(io)? {
             disk.remove(&tmp).map_err(io)?;
         }
@@ -159,6 +165,8 @@ impl<D: Disk> NewFile<D> {
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         self.file.write_all_at(bytes, self.at).map_err(|e| Fault::io("cannot write", &self.tmp, &e))?;
         self.at += bytes.len() as u64;
+        // Sync often, so that a server's log sync on the same disk never has to wait for a large backlog of
+        // writes.
         if self.at - self.synced_to >= BACKUP_SYNC_BYTES {
             self.sync()?;
         }
@@ -172,10 +180,11 @@ impl<D: Disk> NewFile<D> {
         Ok(())
     }
 
-    /// Makes it durable and gives it its name; the folder is synced by the caller, once for all of its files.
+    /// Syncs the file and renames it to its final name. The caller must sync the directory, which it can do
+    /// once for all of its files.
     pub fn finish(mut self) -> Result<(), Fault> {
         self.sync()?;
-        self.disk.rename(&self.tmp, &self.path).map_err(|e| Fault::io("cannot name", &self.path, &e))?;
+        self.disk.rename(&self.tmp, &self.path).map_err(|e| Fault::io("cannot rename the temporary file to", &self.path, &e))?;
         self.complete = true;
         Ok(())
     }
@@ -184,13 +193,13 @@ impl<D: Disk> NewFile<D> {
 impl<D: Disk> Drop for NewFile<D> {
     fn drop(&mut self) {
         if !self.complete {
-            // Best effort: the next run removes it as well.
+            // This is best effort. If it fails, the next run removes the file.
             let _ = self.disk.remove(&self.tmp);
         }
     }
 }
 
-/// Writes into anything, with the pipe's end as what it is.
+/// Writes to an output stream, and reports a failure, such as a closed pipe, as an output error.
 pub fn write_all(to: &mut dyn Write, bytes: &[u8]) -> Result<(), Fault> {
     to.write_all(bytes).map_err(Fault::Output)
 }

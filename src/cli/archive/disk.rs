@@ -1,9 +1,10 @@
-//! An archive as a disk that can only be read: its members are files of a data directory, wherever
-//! their bytes lie, in a folder or inside of one tar file.
+//! Presents an archive as a read-only [`Disk`], so that the storage code can read it like a data directory.
+//!
+//! The bytes of a member can be in a file of its own, or inside a tar file.
 //!
 //! # Invariants
 //!
-//! * Only members exist, each with exactly the length that the archive states.
+//! * The disk contains only the archive's members, each with exactly the length that the archive specifies.
 
 use crate::disk::{DirEntry, Disk, DiskFile, Space, Synced};
 use std::collections::BTreeMap;
@@ -11,18 +12,18 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Where the bytes of a member lie.
+/// The location of a member's bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Slot {
-    /// In which file.
+    /// The file that contains the member.
     pub file: PathBuf,
-    /// From where.
+    /// The offset of the member in that file.
     pub at: u64,
-    /// So many.
+    /// The length of the member in bytes.
     pub len: u64,
 }
 
-/// The members as files.
+/// A read-only disk whose files are the members of an archive.
 #[derive(Clone)]
 pub struct ArchiveDisk<D: Disk> {
     under: D,
@@ -30,14 +31,14 @@ pub struct ArchiveDisk<D: Disk> {
 }
 
 impl<D: Disk> ArchiveDisk<D> {
-    /// These members, whose bytes lie on `under`.
+    /// Creates a disk with the given members, whose bytes are stored on `under`.
     pub fn new(under: D, members: BTreeMap<PathBuf, Slot>) -> ArchiveDisk<D> {
         ArchiveDisk { under, members: Arc::new(members) }
     }
 }
 
 fn read_only<T>() -> io::Result<T> {
-    Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "an archive is only read"))
+    Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "a backup archive is read-only"))
 }
 
 impl<D: Disk> Disk for ArchiveDisk<D> {
@@ -45,7 +46,7 @@ impl<D: Disk> Disk for ArchiveDisk<D> {
 
     fn open_read(&self, path: &Path) -> io::Result<Member<D::File>> {
         let Some(slot) = self.members.get(path) else {
-            let what = format!("{}: no such member", path.display());
+            let what = format!("{}: no such file in the archive", path.display());
             return Err(io::Error::new(io::ErrorKind::NotFound, what));
         };
         Ok(Member { file: self.under.open_read(&slot.file)?, at: slot.at, len: slot.len })
@@ -102,7 +103,7 @@ impl<D: Disk> Disk for ArchiveDisk<D> {
     }
 }
 
-/// An open member.
+/// An open member, which is a range of bytes in the underlying file.
 pub struct Member<F: DiskFile> {
     file: F,
     at: u64,

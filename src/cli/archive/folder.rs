@@ -1,9 +1,10 @@
-//! A backup directory: members are added, the manifest is exchanged at the end.
+//! Writes a backup into a directory. New members are added first, and the manifest is replaced atomically at
+//! the end.
 //!
 //! # Invariants
 //!
-//! * At every moment the manifest describes members that are there, durable and whole.
-//! * Members are never changed; those of an interrupted run are removed before they are written anew.
+//! * At all times, every member that the manifest lists exists, is complete and is durable.
+//! * Members are never modified. A file left by an interrupted run is removed and written again from scratch.
 
 use super::checksum::{NewFile, Pace};
 use super::manifest::{FOLDER, FileSums, LogMember, MANIFEST, Manifest, SnapshotMember, Source};
@@ -14,10 +15,10 @@ use crate::disk::Disk;
 use crate::limits::ARCHIVE_MANIFEST_BYTES;
 use std::path::Path;
 
-/// The manifest of a backup directory; `None` where there is none yet.
+/// Reads the manifest of a backup directory. Returns `None` if the directory has none yet.
 pub fn manifest<D: Disk>(disk: &D, root: &Path) -> Result<Option<Manifest>, Fault> {
     let path = root.join(MANIFEST);
-    if !disk.exists(&path).map_err(|e| Fault::io("cannot look for", &path, &e))? {
+    if !disk.exists(&path).map_err(|e| Fault::io("cannot access", &path, &e))? {
         return Ok(None);
     }
     let bytes =
@@ -25,7 +26,8 @@ pub fn manifest<D: Disk>(disk: &D, root: &Path) -> Result<Option<Manifest>, Faul
     Manifest::parse(&bytes).map(Some)
 }
 
-/// Copies what is planned into the directory `root` and adds it to `manifest`.
+/// Copies the members in `plan` into the directory `root`, adds them to `manifest`, and writes the updated
+/// manifest.
 pub fn add<D: Disk>(
     disk: &D,
     root: &Path,
@@ -36,7 +38,7 @@ pub fn add<D: Disk>(
     progress: &mut Progress,
 ) -> Result<(), Fault> {
     let inside = root.join(FOLDER.trim_end_matches('/'));
-    disk.create_dir_all(&inside).map_err(|e| Fault::io("cannot make", &inside, &e))?;
+    disk.create_dir_all(&inside).map_err(|e| Fault::io("cannot create", &inside, &e))?;
     for (member, piece) in plan.snapshots {
         let file = put(disk, root, manifest, &piece, pace, progress)?;
         manifest.snapshots.push(SnapshotMember { file, ..member });
@@ -47,6 +49,7 @@ pub fn add<D: Disk>(
     }
     (manifest.made, manifest.source) = (made, source);
     manifest.digest = plan.digest.or(manifest.digest.take());
+    // The directory entries of the new members must be durable before the manifest refers to them.
     for dir in [&inside, root] {
         let _names = disk.sync_dir(dir).map_err(|e| Fault::io("cannot sync", dir, &e))?;
     }
@@ -56,6 +59,7 @@ pub fn add<D: Disk>(
     Ok(())
 }
 
+/// Copies one member into the directory and returns its checksums.
 fn put<D: Disk>(
     disk: &D,
     root: &Path,
@@ -65,7 +69,9 @@ fn put<D: Disk>(
     progress: &mut Progress,
 ) -> Result<FileSums, Fault> {
     let path = root.join(&piece.name);
-    let left = disk.exists(&path).map_err(|e| Fault::io("cannot look for", &path, &e))?;
+    let left = disk.exists(&path).map_err(|e| Fault::io("cannot access", &path, &e))?;
+    // A file that the manifest does not list was left by an interrupted run. A listed file is kept, and makes
+    // `NewFile::begin` fail.
     if left && manifest.files().all(|f| f.name != piece.name) {
         disk.remove(&path).map_err(|e| Fault::io("cannot remove", &path, &e))?;
     }

@@ -1,10 +1,11 @@
-//! `manifest.json`: which members an archive has, their checksums, and which history they hold.
+//! `manifest.json`, which lists the members of an archive, their checksums, and the range of transactions
+//! that they cover.
 //!
 //! # Invariants
 //!
-//! * A manifest that was read names only files of a data directory, each once, in order, with checksums
-//!   for every block; nothing else of it has to be checked again.
-//! * Its own checksum covers everything that it says.
+//! * [`Manifest::parse`] validates everything, so callers need no further checks. A parsed manifest lists
+//!   only valid snapshot and log file names, each once and in order, with a checksum for every block.
+//! * The manifest's own checksum covers all of its contents.
 
 use super::super::fault::Fault;
 use crate::limits::{ARCHIVE_BLOCK, ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBERS};
@@ -15,16 +16,16 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest as _, Sha256};
 use std::fmt::Write;
 
-/// The manifest's name in an archive.
+/// The file name of the manifest in an archive.
 pub const MANIFEST: &str = "manifest.json";
-/// The folder of the members.
+/// The directory in an archive that contains the members.
 pub const FOLDER: &str = "version-2/";
-/// Says what it is.
+/// The value of the `format` field, which identifies the file as a backup manifest.
 const FORMAT: &str = "oxkeeper-backup";
-/// The version that is written, and the newest that is read.
+/// The format version that this build writes, and the newest one that it can read.
 const VERSION: u32 = 1;
 
-/// A zxid as text: `0x…`, as everywhere else.
+/// A zxid that is serialized as a hexadecimal string with the prefix `0x`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Z(pub Zxid);
 
@@ -39,118 +40,128 @@ impl<'de> Deserialize<'de> for Z {
         let text = String::deserialize(d)?;
         zxid(&text)
             .map(Z)
-            .ok_or_else(|| serde::de::Error::custom("a zxid is written 0x and hexadecimal digits"))
+            .ok_or_else(|| serde::de::Error::custom("expected a zxid in the form 0x followed by hexadecimal digits"))
     }
 }
 
-/// A zxid in its usual spelling; none that is negative.
+/// Parses a zxid in the form `0x…`. Returns `None` for any other form, and for a value that would be
+/// negative.
 pub fn zxid(text: &str) -> Option<Zxid> {
     let digits = text.strip_prefix("0x")?;
+    // `from_str_radix` alone would also accept a sign.
     let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_hexdigit());
     i64::from_str_radix(digits, 16).ok().filter(|_| plain).map(Zxid)
 }
 
-/// Name, length and checksums of a member.
+/// The name, length and checksums of a member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FileSums {
-    /// Its path in the archive.
+    /// The member's path in the archive.
     pub name: String,
-    /// Its length in bytes.
+    /// The member's length in bytes.
     pub size: u64,
-    /// SHA-256 of all of it, hexadecimal.
+    /// The SHA-256 of the whole member, in hexadecimal.
     pub sha256: String,
-    /// CRC-32 of each [`ARCHIVE_BLOCK`] bytes.
+    /// The CRC-32 of each block of [`ARCHIVE_BLOCK`] bytes.
     pub blocks: Vec<u32>,
 }
 
+/// A snapshot in the archive.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SnapshotMember {
     pub file: FileSums,
-    /// The zxid in its name: transactions behind it complete it.
+    /// The zxid in the file name. Snapshots are fuzzy, so the transactions after this zxid must be replayed
+    /// to get a consistent state.
     pub zxid: Z,
-    /// The last transaction whose effects may stand in it; absent if the file does not say (ZooKeeper 3.5 and
-    /// older, or without digests).
+    /// The last transaction whose effects the snapshot may contain. This is absent if the file does not
+    /// record it, which is the case for ZooKeeper 3.5 and older, and when digests are disabled.
     pub reach: Option<Z>,
-    /// Nodes in it.
+    /// The number of znodes in the snapshot.
     pub znodes: u64,
 }
 
-/// A piece of the transaction log: each transaction of its range once, in order.
+/// A part of the transaction log in the archive. It contains each transaction of its range once, in order.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LogMember {
     pub file: FileSums,
-    /// Its first transaction.
+    /// The zxid of the first transaction.
     pub first: Z,
-    /// Its last one.
+    /// The zxid of the last transaction.
     pub last: Z,
-    /// How many there are.
+    /// The number of transactions.
     pub transactions: u64,
-    /// Time of the first one, ms since 1970, as its leader took it.
+    /// The timestamp that the leader gave the first transaction, in milliseconds since the Unix epoch.
     pub first_time: i64,
-    /// Latest time of any of them.
+    /// The highest timestamp of any of the transactions.
     pub latest_time: i64,
-    /// Adler-32 of the last one's entry: where a later backup goes on.
+    /// The Adler-32 checksum of the last transaction's record. An incremental backup uses it to check that
+    /// the server's log continues the same history.
     pub last_checksum: u32,
-    /// Set if transactions may be missing between this zxid and `first`, although `first` begins an epoch. The zxids alone
-    /// do not show such a gap. Earlier releases refuse a manifest with this field, and would otherwise restore across it.
+    /// If set, transactions may be missing between this zxid and `first`.
+    ///
+    /// This is only used when `first` is the first zxid of an epoch. Such a zxid can follow any earlier one,
+    /// so the zxids alone do not reveal a gap. Earlier releases refuse a manifest that has this field, which
+    /// keeps them from restoring across the gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap_after: Option<Z>,
 }
 
 impl LogMember {
-    /// Whether its first transaction is known to be the one that follows the state at `last`.
+    /// Returns whether this member's first transaction is known to follow directly after the zxid `last`.
     pub fn continues(&self, last: Zxid) -> bool {
         follows(last, self.first.0) && self.gap_after.is_none_or(|gap| last > gap.0)
     }
 }
 
-/// Whose data it is.
+/// Identifies the server that was backed up.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Source {
-    /// `myid`, if the server has one.
+    /// The contents of `myid`, if the server has that file.
     pub myid: Option<String>,
-    /// `currentEpoch`.
+    /// The contents of `currentEpoch`, if the server has that file.
     pub current_epoch: Option<u32>,
-    /// `acceptedEpoch`.
+    /// The contents of `acceptedEpoch`, if the server has that file.
     pub accepted_epoch: Option<u32>,
 }
 
-/// The tree's digest after a transaction of the archive, as its log recorded it.
+/// The digest of the tree after one of the archive's transactions, as recorded in the log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RecordedDigest {
-    /// After this one.
+    /// The transaction after which the tree had this digest.
     pub zxid: Z,
-    /// Algorithm.
+    /// The version of the digest algorithm.
     pub version: i32,
-    /// The digest, hexadecimal.
+    /// The digest, in hexadecimal.
     pub digest: String,
 }
 
-/// What an archive holds.
+/// The description of an archive's contents.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
     format: String,
     version: u32,
-    /// What wrote it: program and version.
+    /// The name and version of the program that wrote the archive.
     pub by: String,
-    /// When the last run of `backup` began to read the server's files, RFC 3339 in UTC.
+    /// The time at which the most recent backup started to read the server's files, in RFC 3339 format and
+    /// UTC.
     pub made: String,
-    /// Whose data it is.
+    /// The server that was backed up.
     pub source: Source,
-    /// Oldest first.
+    /// The snapshots, oldest first.
     pub snapshots: Vec<SnapshotMember>,
-    /// Oldest first, none reaching into the next.
+    /// The parts of the log, oldest first. Their ranges do not overlap.
     pub logs: Vec<LogMember>,
-    /// The last digest that the logs record.
+    /// The last digest that is recorded in the logs.
     pub digest: Option<RecordedDigest>,
 }
 
+/// The top-level object of `manifest.json`: the manifest and its checksum.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Envelope {
@@ -159,7 +170,7 @@ struct Envelope {
 }
 
 impl Manifest {
-    /// Of an archive without members.
+    /// Creates the manifest of an archive that has no members yet.
     pub fn new(made: String, source: Source) -> Manifest {
         Manifest {
             format: FORMAT.to_owned(),
@@ -173,64 +184,66 @@ impl Manifest {
         }
     }
 
-    /// The members' files, snapshots first.
+    /// Returns the name, length and checksums of each member, snapshots first.
     pub fn files(&self) -> impl Iterator<Item = &FileSums> {
         self.snapshots.iter().map(|s| &s.file).chain(self.logs.iter().map(|l| &l.file))
     }
 
-    /// Zxid of its last transaction, or of its newest snapshot if there is none behind it.
+    /// Returns the zxid of the last transaction or of the newest snapshot, whichever is higher.
     pub fn last(&self) -> Zxid {
         let logged = self.logs.last().map(|l| l.last.0);
         logged.max(self.snapshots.last().map(|s| s.zxid.0)).unwrap_or(Zxid::ZERO)
     }
 
-    /// As it stands in an archive.
+    /// Serializes the manifest and its checksum as the contents of `manifest.json`.
     pub fn to_bytes(&self) -> Vec<u8> {
         let envelope = Envelope { sha256: self.sum(), backup: self.clone() };
-        // Texts and numbers alone: nothing that JSON cannot say.
+        // Serialization cannot fail, because all values are strings or integers.
         let mut bytes = serde_json::to_vec_pretty(&envelope).unwrap_or_default();
         bytes.push(b'\n');
         bytes
     }
 
+    /// Returns the SHA-256 of the manifest's compact JSON form, which does not depend on the file's
+    /// whitespace.
     fn sum(&self) -> String {
         hex(&Sha256::digest(serde_json::to_vec(self).unwrap_or_default()))
     }
 
-    /// Reads and checks one.
+    /// Parses and validates the contents of `manifest.json`.
     pub fn parse(bytes: &[u8]) -> Result<Manifest, Fault> {
         let wrong = |what: String| Fault::archive(MANIFEST, 0, what);
         if bytes.len() > ARCHIVE_MANIFEST_BYTES {
             return Err(wrong(format!(
-                "it has {} bytes, at most {ARCHIVE_MANIFEST_BYTES} are read",
+                "the manifest has {} bytes, but the limit is {ARCHIVE_MANIFEST_BYTES}",
                 bytes.len()
             )));
         }
         let envelope: Envelope = serde_json::from_slice(bytes)
-            .map_err(|e| Fault::archive(MANIFEST, offset(bytes, &e), format!("it cannot be read: {e}")))?;
+            .map_err(|e| Fault::archive(MANIFEST, offset(bytes, &e), format!("the manifest cannot be parsed: {e}")))?;
         let manifest = envelope.backup;
         if manifest.format != FORMAT {
-            return Err(wrong("this is no manifest of a backup".to_owned()));
+            return Err(wrong("the file is not the manifest of an Oxkeeper backup".to_owned()));
         }
         if manifest.version > VERSION {
-            let read = format!("it has version {}, this program reads up to {VERSION}", manifest.version);
-            return Err(wrong(format!("{read}: use the newer oxkeeper that wrote it")));
+            let read = format!("the manifest has format version {}, but this program only supports versions up to {VERSION}", manifest.version);
+            return Err(wrong(format!("{read}: use the newer release of Oxkeeper that wrote it")));
         }
         if envelope.sha256 != manifest.sum() {
-            return Err(wrong("its checksum is not that of what it says".to_owned()));
+            return Err(wrong("the manifest's checksum does not match its contents".to_owned()));
         }
         manifest.check().map_err(wrong)?;
         Ok(manifest)
     }
 
-    /// Is everything in order?
+    /// Checks that the members are valid and in order, and that any gap in the log is covered by a snapshot.
     fn check(&self) -> Result<(), String> {
         if self.snapshots.is_empty() {
-            return Err("it lists no snapshot".to_owned());
+            return Err("the manifest lists no snapshot".to_owned());
         }
         let count = self.snapshots.len() + self.logs.len();
         if count > ARCHIVE_MEMBERS {
-            return Err(format!("it lists {count} members, at most {ARCHIVE_MEMBERS} are read"));
+            return Err(format!("the manifest lists {count} files, but the limit is {ARCHIVE_MEMBERS}"));
         }
         for s in &self.snapshots {
             let named = s.file.name.strip_prefix(FOLDER).and_then(snapshot_zxid).map(|(z, _)| z);
@@ -239,44 +252,46 @@ impl Manifest {
         for l in &self.logs {
             check_file(&l.file, l.file.name.strip_prefix(FOLDER).and_then(log_zxid) == Some(l.first.0))?;
             if l.last < l.first || l.transactions == 0 {
-                return Err(format!("the range of {} is none", l.file.name));
+                return Err(format!("the transaction range of {} is empty", l.file.name));
             }
         }
         if !self.snapshots.is_sorted_by(|a, b| a.zxid < b.zxid) {
-            return Err("its snapshots are not in order".to_owned());
+            return Err("the snapshots in the manifest are not in zxid order".to_owned());
         }
         for (a, b) in self.logs.iter().zip(self.logs.iter().skip(1)) {
+            // A gap between two logs is acceptable if a restore can start from a snapshot after the gap.
             let bridged =
                 self.snapshots.iter().any(|s| s.zxid.0 >= b.first.0 || follows(s.zxid.0, b.first.0));
             if b.first <= a.last || !(follows(a.last.0, b.first.0) || bridged) {
-                return Err(format!("{} does not go on behind {}", b.file.name, a.file.name));
+                return Err(format!("{} does not continue where {} ends", b.file.name, a.file.name));
             }
         }
         Ok(())
     }
 }
 
+/// Validates the manifest entry of one member. `named` is whether its file name matches its kind and zxid.
 fn check_file(file: &FileSums, named: bool) -> Result<(), String> {
     let shown = super::super::fault::plain(&file.name);
     if !named {
-        return Err(format!("{shown} is no name of a member, or not of what it is said to hold"));
+        return Err(format!("{shown} is not a valid snapshot or log file name, or does not match the zxid in the manifest"));
     }
     let blocks = usize::try_from(file.size.div_ceil(ARCHIVE_BLOCK as u64)).unwrap_or(usize::MAX);
     let digits = file.sha256.len() == 64 && file.sha256.bytes().all(|b| b.is_ascii_hexdigit());
     if file.size == 0 || file.blocks.len() != blocks || !digits {
-        return Err(format!("the checksums of {shown} are not those of {} bytes", file.size));
+        return Err(format!("the checksums listed for {shown} are not valid for a file of {} bytes", file.size));
     }
     Ok(())
 }
 
-/// Where a parser stopped, as an offset.
+/// Converts the line and column of a JSON error to a byte offset.
 fn offset(bytes: &[u8], e: &serde_json::Error) -> u64 {
     let before: usize =
         bytes.split_inclusive(|b| *b == b'\n').take(e.line().saturating_sub(1)).map(<[u8]>::len).sum();
     (before + e.column()) as u64
 }
 
-/// Bytes as hexadecimal digits.
+/// Formats bytes as lower-case hexadecimal digits.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, b| {
         let _ = write!(text, "{b:02x}");

@@ -1,13 +1,19 @@
-//! Backup archives: snapshots and pieces of the transaction log with a manifest, in a directory or as a tar file.
+//! Backup archives. An archive consists of snapshots, parts of the transaction log and a manifest, stored in
+//! a directory or a tar file.
 //!
-//! A directory is itself a data directory (`version-2/snapshot.…`, `version-2/log.…`, no padding), so every tool
-//! reads it, ZooKeeper's among them; `tar -x` makes one of a tar file. Each further backup adds a piece of the log.
+//! As in tar, the snapshot and log files of an archive are called its *members*.
+//!
+//! A backup directory has the layout of a data directory (`version-2/snapshot.…` and `version-2/log.…`,
+//! without padding), so all tools can read it, including ZooKeeper's. Extracting a tar archive with `tar -x`
+//! produces such a directory. Each incremental backup adds the next part of the log.
 //!
 //! # Invariants
 //!
-//! * An archive is taken as a whole or not at all: nothing is written from one that is truncated or altered.
-//! * The manifest is written last. Members that it does not name do not exist.
-//! * Memory does not grow with an archive: members are streamed, the manifest is bounded.
+//! * An archive is accepted completely or not at all. Nothing is restored from one that is truncated or
+//!   modified.
+//! * The manifest is written last. A file that it does not list is not part of the archive.
+//! * Memory use does not grow with the archive: members are streamed, and the size of the manifest is
+//!   limited.
 
 pub mod checksum;
 pub mod disk;

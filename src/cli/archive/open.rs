@@ -1,8 +1,9 @@
-//! Opens an archive, whichever form it has: its members become files of a read-only disk.
+//! Opens a backup directory or tar file, and presents its members as the files of a read-only disk.
 //!
 //! # Invariants
 //!
-//! * What is open has every member that its manifest names, in full length, and no other one.
+//! * An open archive contains exactly the members that its manifest lists, each with the listed length. Their
+//!   contents have not been verified yet.
 
 use super::disk::{ArchiveDisk, Slot};
 use super::manifest::Manifest;
@@ -15,20 +16,20 @@ use std::path::{Path, PathBuf};
 
 /// An open archive.
 pub struct Archive<D: Disk> {
-    /// Its members.
+    /// A read-only disk that contains the members.
     pub disk: ArchiveDisk<D>,
-    /// Where they lie on that disk.
+    /// The data directories on `disk`.
     pub dirs: Dirs,
-    /// What they are.
+    /// The archive's manifest.
     pub manifest: Manifest,
-    /// Where the archive is.
+    /// The path of the backup directory or tar file.
     pub path: PathBuf,
 }
 
-/// Is it the directory of a backup?
+/// Returns whether `path` is a backup directory, that is, whether it contains a manifest.
 pub fn is_folder<D: Disk>(disk: &D, path: &Path) -> Result<bool, Fault> {
     let manifest = path.join(super::manifest::MANIFEST);
-    disk.exists(&manifest).map_err(|e| Fault::io("cannot look for", &manifest, &e))
+    disk.exists(&manifest).map_err(|e| Fault::io("cannot access", &manifest, &e))
 }
 
 /// Opens the backup directory or tar file `path`.
@@ -38,7 +39,8 @@ pub fn open<D: Disk>(disk: &D, path: &Path) -> Result<Archive<D>, Fault> {
             let members = in_folder(disk, path, &manifest)?;
             (manifest, members)
         }
-        // A path below a file is neither there nor an error.
+        // If `path` is a tar file, looking for a manifest inside it either finds nothing or fails with an I/O
+        // error. This arm and the next one handle the two cases.
         Ok(None) => in_tape(disk, path)?,
         Err(Fault::Storage(_)) if disk.open_read(path).is_ok() => in_tape(disk, path)?,
         Err(e) => return Err(e),
@@ -47,11 +49,12 @@ pub fn open<D: Disk>(disk: &D, path: &Path) -> Result<Archive<D>, Fault> {
     Ok(Archive { disk: ArchiveDisk::new(disk.clone(), members), dirs, manifest, path: path.to_owned() })
 }
 
+/// Locates the members in a backup directory, and checks their lengths.
 fn in_folder<D: Disk>(disk: &D, root: &Path, manifest: &Manifest) -> Result<BTreeMap<PathBuf, Slot>, Fault> {
     let mut members = BTreeMap::new();
     for f in manifest.files() {
         let file = root.join(&f.name);
-        if !disk.exists(&file).map_err(|e| Fault::io("cannot look for", &file, &e))? {
+        if !disk.exists(&file).map_err(|e| Fault::io("cannot access", &file, &e))? {
             return Err(Fault::archive(&f.name, 0, "the file is missing"));
         }
         let len =
@@ -62,18 +65,20 @@ fn in_folder<D: Disk>(disk: &D, root: &Path, manifest: &Manifest) -> Result<BTre
     Ok(members)
 }
 
+/// Reads the manifest of a tar file and locates its members. The file must contain exactly the listed
+/// members.
 fn in_tape<D: Disk>(disk: &D, path: &Path) -> Result<(Manifest, BTreeMap<PathBuf, Slot>), Fault> {
     let index = tar::index(disk, path)?;
     let manifest = Manifest::parse(&index.manifest)?;
     for f in manifest.files() {
         match index.members.get(Path::new(&f.name)) {
             Some(slot) => check_len(&f.name, f.size, slot.len)?,
-            None => return Err(Fault::archive(&f.name, 0, "the archive does not have it")),
+            None => return Err(Fault::archive(&f.name, 0, "the file is listed in the manifest, but is missing from the archive")),
         }
     }
     let known = |m: &PathBuf| manifest.files().any(|f| Path::new(&f.name) == m);
     if let Some(other) = index.members.keys().find(|m| !known(m)) {
-        return Err(Fault::archive(&other.to_string_lossy(), 0, "the manifest does not name it"));
+        return Err(Fault::archive(&other.to_string_lossy(), 0, "the file is not listed in the manifest"));
     }
     Ok((manifest, index.members))
 }
@@ -82,6 +87,6 @@ fn check_len(name: &str, stated: u64, found: u64) -> Result<(), Fault> {
     if found == stated {
         return Ok(());
     }
-    let what = format!("it has {found} bytes, {stated} were written: it is truncated or altered");
+    let what = format!("the file has {found} bytes instead of {stated}, so it was truncated or modified");
     Err(Fault::archive(name, found.min(stated), what))
 }

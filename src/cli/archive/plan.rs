@@ -1,11 +1,14 @@
-//! What a backup takes from a data directory, while its server runs: read and judged, nothing copied yet.
+//! Decides what a backup copies from a data directory, whose server may be running.
+//!
+//! Planning reads and validates the snapshots and logs, but does not copy them. The result is a
+//! [`BackupPlan`] with the byte ranges to copy.
 //!
 //! # Invariants
 //!
-//! * Nothing of the directory is changed.
-//! * Everything taken was read whole, and the log that it comes from was synced afterwards: a backup never
-//!   holds a transaction that its server could still lose.
-//! * Files stay open from here on: a purge meanwhile takes nothing away.
+//! * The data directory is not modified.
+//! * Every planned record was read completely, and its log was synced afterwards. So a backup never contains
+//!   a transaction that the server could still lose in a crash.
+//! * The plan keeps its files open, so a concurrent purge cannot remove data before it has been copied.
 
 use super::checksum::{Pace, Sums, copy};
 use super::manifest::{FOLDER, FileSums, LogMember, RecordedDigest, SnapshotMember, Z};
@@ -25,27 +28,29 @@ use std::io;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 
-/// A member that is ready to be copied.
+/// The source of one archive member: an open file, and the byte ranges to copy from it.
 pub struct Piece<D: Disk> {
     file: D::File,
     path: PathBuf,
-    /// Bytes that stand before those of the file.
+    /// Bytes to write before those from the file. This is the file header for a log, and empty for a
+    /// snapshot.
     head: Vec<u8>,
-    /// Where in the file its bytes lie: from, length.
+    /// The ranges of the file to copy, as offset and length.
     extents: Vec<(u64, u64)>,
-    /// What it must turn out to be; `None` where the file itself was verified and never changes.
+    /// The checksums that the copy must have, computed during planning. This is `None` for a snapshot, which
+    /// has been verified and never changes.
     expected: Option<FileSums>,
-    /// Its name in the archive.
+    /// The member's path in the archive.
     pub name: String,
 }
 
 impl<D: Disk> Piece<D> {
-    /// Length in the archive.
+    /// Returns the length that the member will have in the archive.
     pub fn size(&self) -> u64 {
         self.head.len() as u64 + self.extents.iter().map(|(_, len)| len).sum::<u64>()
     }
 
-    /// Copies it and returns its checksums.
+    /// Passes the member's bytes to `to`, and returns its checksums.
     pub fn copy(
         &self,
         pace: &mut Pace,
@@ -63,9 +68,10 @@ impl<D: Disk> Piece<D> {
             })?;
         }
         let found = sums.finish(self.name.clone());
+        // The server may have truncated or rewritten the log since the plan was made.
         match &self.expected {
             Some(expected) if *expected != found => Err(Fault::Refused(format!(
-                "{} was cut or written anew while it was read; run the backup again",
+                "{} was truncated or rewritten while it was being read; run the backup again",
                 self.path.display()
             ))),
             _ => Ok(found),
@@ -73,30 +79,32 @@ impl<D: Disk> Piece<D> {
     }
 }
 
-/// Everything that a backup takes.
+/// Everything that one backup will copy.
 pub struct Plan<D: Disk> {
-    /// Snapshots, oldest first. Their checksums are known once they are copied.
+    /// The snapshots, oldest first. Their checksums are filled in when they are copied.
     pub snapshots: Vec<(SnapshotMember, Piece<D>)>,
-    /// Pieces of the log, oldest first.
+    /// The parts of the log, oldest first.
     pub logs: Vec<(LogMember, Piece<D>)>,
-    /// The last digest that the log records.
+    /// The last digest that is recorded in the log.
     pub digest: Option<RecordedDigest>,
-    /// What an operator may want to know.
+    /// Notes to print for the operator.
     pub notices: Vec<String>,
-    /// Whether the server's log still has the last transaction of the earlier backup.
+    /// Whether the server's log still contains the last transaction of the previous backup.
     overlaps: bool,
 }
 
-/// Where an earlier backup ended.
+/// The point at which the previous backup ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Known {
-    /// Its last transaction.
+    /// The last zxid in the archive.
     pub last: Zxid,
-    /// The checksum of that one, if it is in the archive.
+    /// The checksum of that transaction, or `None` if the archive ends with a snapshot and does not contain
+    /// the transaction itself.
     pub checksum: Option<u32>,
 }
 
-/// Plans a first backup: the newest snapshot and the log behind it, or with `all` every snapshot and log.
+/// Plans a full backup: the newest snapshot and the log after it or, with `all`, every snapshot and the log
+/// after the oldest one.
 pub fn first<D: Disk>(disk: &D, dirs: &Dirs, all: bool, pace: &mut Pace) -> Result<Plan<D>, Fault> {
     let mut notices = Vec::new();
     let snapshots = snapshots(disk, dirs, all, pace, &mut notices)?;
@@ -104,18 +112,25 @@ pub fn first<D: Disk>(disk: &D, dirs: &Dirs, all: bool, pace: &mut Pace) -> Resu
     let mut taken = logs(disk, dirs, oldest, None, pace)?;
     taken.notices.splice(0..0, notices);
     let plan = Plan { snapshots, ..taken };
+    // A snapshot is fuzzy: it may contain effects of transactions after its own zxid. It can only be restored
+    // to a consistent state if the log includes all of them.
     let reach = plan.snapshots.iter().filter_map(|(s, _)| Some(s.reach?.0)).max();
     let last = plan.logs.last().map_or(oldest, |(l, _)| l.last.0);
     match reach {
         Some(reach) if reach > last && !plan.logs.is_empty() => Err(Fault::Refused(format!(
-            "a snapshot reaches to {reach}, the logs only to {last}: the snapshot was being written; run the backup again"
+            "a snapshot contains changes up to {reach}, but the logs end at {last}, because the \
+             snapshot was still being written; run the backup again"
         ))),
         _ => Ok(plan),
     }
 }
 
-/// Plans a further backup into an archive that ends with `known`: the log behind it, and with `anew` the newest
-/// snapshot. Where the log no longer reaches back so far, a newer snapshot bridges the gap.
+/// Plans an incremental backup into an archive that ends at `known`, and whose newest snapshot has the zxid
+/// `have`.
+///
+/// The plan contains the log after `known` and, if `anew` is set, the server's newest snapshot. If the
+/// server's log no longer goes back to `known`, the newest snapshot is always included, so that a restore can
+/// start after the gap.
 pub fn further<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -124,23 +139,26 @@ pub fn further<D: Disk>(
     anew: bool,
     pace: &mut Pace,
 ) -> Result<Plan<D>, Fault> {
-    // Snapshots are read before the log: it reaches at least as far as they do, and no gap lies between.
+    // Read snapshots before the log. The log then extends at least as far as the snapshots do, with no gap in
+    // between.
     let mut notices = Vec::new();
     let mut newest = if anew { snapshots(disk, dirs, false, pace, &mut notices)? } else { Vec::new() };
     let mut plan = logs(disk, dirs, known.last, Some(known), pace)?;
-    // The first zxid of an epoch can follow any earlier one. So it is known to follow the backup's last transaction only if
-    // the server's files have that transaction directly before it.
+    // The first zxid of an epoch can follow any earlier zxid, so zxids alone do not reveal a gap at the start
+    // of an epoch. A gap can only be ruled out if the server still has the backup's last transaction, either
+    // in its log or as the zxid of a snapshot.
     let is_anchored =
         plan.overlaps || names::snapshots(disk, &dirs.snap())?.iter().any(|s| s.zxid == known.last);
     let next = plan.logs.first().map(|(first, _)| first.first.0);
     let hidden_gap = next
         .is_some_and(|next| !is_anchored && follows(known.last, next) && next.epoch() > known.last.epoch());
     let gap = hidden_gap || next.is_some_and(|next| !follows(known.last, next));
-    // A member that learned everything from the leader may have a snapshot alone.
+    // A member that was synchronized with a snapshot from the leader may have newer data, but no log for it.
     let newer =
         || Ok::<_, Fault>(names::snapshots(disk, &dirs.snap())?.first().is_some_and(|s| s.zxid > known.last));
     if !anew && (gap || plan.logs.is_empty() && newer()?) {
         newest = snapshots(disk, dirs, false, pace, &mut notices)?;
+        // Plan the log again, because it must be read after the snapshot.
         plan = logs(disk, dirs, known.last, Some(known), pace)?;
     }
     plan.snapshots = newest.into_iter().filter(|(s, _)| s.zxid.0 > have).collect();
@@ -152,19 +170,21 @@ pub fn further<D: Disk>(
             plan.snapshots.last().is_some_and(|(s, _)| s.zxid >= first.first || follows(s.zxid.0, to));
         if !bridged {
             return Err(Fault::Refused(format!(
-                "the server's logs begin with {to}, this backup ends with {from}, and no newer snapshot bridges that; \
-                 begin a new backup directory, and run backups more often than autopurge purges"
+                "the server's logs start at {to}, but this backup ends at {from}, and no newer snapshot \
+                 covers the gap; start a new backup directory, and run backups more often than \
+                 autopurge deletes logs"
             )));
         }
         plan.notices.push(format!(
-            "the logs between {from} and {to} were purged before they were backed up: no point in time between them \
-             can be restored; run backups more often than autopurge purges"
+            "the logs between {from} and {to} were purged before they were backed up, so no point in \
+             time in that range can be restored; run backups more often than autopurge deletes logs"
         ));
     }
     Ok(plan)
 }
 
-/// Verified snapshots, oldest first: all, or the newest alone.
+/// Verifies and plans the newest valid snapshot or, with `all`, every valid snapshot, oldest first. Damaged
+/// snapshots are skipped with a notice.
 fn snapshots<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -175,9 +195,10 @@ fn snapshots<D: Disk>(
     let mut found: Vec<(SnapshotMember, Piece<D>)> = Vec::new();
     for snapshot in find_valid(disk, &dirs.snap(), SNAPSHOT_CANDIDATES)? {
         if found.last().is_some_and(|(s, _)| s.zxid.0 == snapshot.zxid) {
-            continue; // the same one in another form
+            continue; // The same snapshot with a different compression.
         }
-        // Open before it is verified: what was verified is what will be copied.
+        // Open the file before verifying it, so that the verified file can still be copied if the server
+        // purges it.
         let open = disk.open_read(&snapshot.path);
         let file = open.map_err(|e| Fault::io("cannot open", &snapshot.path, &e))?;
         let mut reach = Reach { pace, zxid: snapshot.zxid };
@@ -190,20 +211,23 @@ fn snapshots<D: Disk>(
                 }
             }
             Err(e) if e.trouble == Trouble::Damage => {
-                notices.push(format!("a snapshot was passed over: {e}"))
+                notices.push(format!("skipped a damaged snapshot: {e}"))
             }
             Err(e) => return Err(e.into()),
         }
     }
     if found.is_empty() {
-        let what = format!("{} has no whole snapshot", dirs.snap().display());
-        let cure = "name dataDir and dataLogDir as the configuration does; let the server take a snapshot (restart it)";
+        let what = format!("{} contains no valid snapshot", dirs.snap().display());
+        let cure = "check that dataDir and dataLogDir are those in the server's configuration, or restart the \
+             server so that it takes a snapshot";
         return Err(StorageError::directory(what, cure).into());
     }
     found.reverse();
     Ok(found)
 }
 
+/// Builds the manifest entry and the copy source for a verified snapshot. `seen` is the highest zxid in its
+/// znodes.
 fn taken<D: Disk>(
     file: D::File,
     snapshot: SnapshotFile,
@@ -226,7 +250,7 @@ fn taken<D: Disk>(
     Ok((member, piece))
 }
 
-/// The last zxid of which a node of a snapshot tells.
+/// A snapshot visitor that finds the highest zxid in the stat of any znode, and throttles the reading.
 pub struct Reach<'p> {
     pace: &'p mut Pace,
     zxid: Zxid,
@@ -240,12 +264,14 @@ impl SnapshotVisitor for Reach<'_> {
     fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
         let s = &node.stat;
         self.zxid = self.zxid.max(Zxid(s.czxid.max(s.mzxid).max(s.pzxid)));
+        // This approximates the size of the znode's record, with 80 bytes for the fixed-size fields.
         self.pace.by(node.path.len() + node.data.map_or(0, <[u8]>::len) + 80);
         Ok(())
     }
 }
 
-/// Pieces of the log that may hold transactions behind `after`; those that `known` has are left out.
+/// Plans the copy of the log segments that may contain transactions after `after`. Transactions up to `known`
+/// are already in the archive and are left out.
 fn logs<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -255,6 +281,7 @@ fn logs<D: Disk>(
 ) -> Result<Plan<D>, Fault> {
     let all = names::logs(disk, &dirs.log())?;
     let segments = names::logs_after(&all, after).to_vec();
+    // Open all segments first, so that they can still be copied if the server purges them.
     let mut files = Vec::with_capacity(segments.len());
     for s in &segments {
         files.push(Some(disk.open_read(&s.path).map_err(|e| Fault::io("cannot open", &s.path, &e))?));
@@ -274,7 +301,8 @@ fn logs<D: Disk>(
         Ok(ControlFlow::Continue(()))
     })?;
     if let (Some(Some(newest)), Some(log)) = (files.last_mut(), segments.last()) {
-        // Whole is not yet durable: it is from here on.
+        // The records that were read are complete, but the server may not have synced them yet. Sync the
+        // newest segment so that the server cannot lose them in a crash.
         match newest.sync() {
             Err(e) if e.kind() != io::ErrorKind::ReadOnlyFilesystem => {
                 return Err(Fault::io("cannot sync", &log.path, &e));
@@ -289,7 +317,7 @@ fn logs<D: Disk>(
         let (Some(file), Some(log)) =
             (files.get_mut(built.segment).and_then(Option::take), segments.get(built.segment))
         else {
-            return Err(StorageError::bug("a piece of the log without its segment").into());
+            return Err(StorageError::bug("a planned part of the log has no segment file").into());
         };
         let name = built.member.file.name.clone();
         let expected = Some(built.member.file.clone());
@@ -308,7 +336,7 @@ fn logs<D: Disk>(
     })
 }
 
-/// A piece under construction.
+/// A log member to which transactions are still being added.
 struct Building {
     segment: usize,
     member: LogMember,
@@ -316,18 +344,20 @@ struct Building {
     extents: Vec<(u64, u64)>,
 }
 
+/// A complete log member, with the byte ranges of its segment that it consists of.
 struct Built {
     segment: usize,
     member: LogMember,
     extents: Vec<(u64, u64)>,
 }
 
-/// Makes one piece of each segment.
+/// Receives the transactions of the log in order, and builds one archive member from each segment.
 struct Taking {
     known: Option<Known>,
-    /// A transaction before the known one was seen: the known one must be there.
+    /// Whether the log goes back to before the previous backup's last transaction, or has a different
+    /// transaction with that zxid. In both cases, the histories match only if `found_previous_end` is set.
     seen_below: bool,
-    /// The known one was seen.
+    /// Whether the previous backup's last transaction was found, with a matching checksum if one is known.
     met: bool,
     last: Option<Zxid>,
     open: Option<Building>,
@@ -373,14 +403,15 @@ impl Taking {
         }
     }
 
-    /// Is this the history that the archive begins?
+    /// Checks that the server's log continues the history in the archive.
     fn judge(&self) -> Result<(), Fault> {
         let Some(known) = self.known else { return Ok(()) };
-        let cure = "begin a new backup directory for it";
+        let cure = "start a new backup directory for this server";
         if self.seen_below && !self.met {
             return Err(Fault::Refused(format!(
-                "the server's history is not that of this backup: {} is not in it as it was backed up (transactions \
-                 that were never committed were taken back, or this is another server); {cure}",
+                "the server's history differs from this backup: transaction {} of the backup is missing \
+                 or different on the server (either uncommitted transactions were rolled back, or this \
+                 is a different server); {cure}",
                 known.last
             )));
         }
@@ -411,6 +442,7 @@ impl Building {
         format::frame(step.entry.bytes, &mut frame);
         self.sums.take(&frame);
         let (from, len) = (step.entry.offset, step.end - step.entry.offset);
+        // Records are normally adjacent and extend the current range. A skipped duplicate starts a new range.
         match self.extents.last_mut() {
             Some((at, so_far)) if *at + *so_far == from => *so_far += len,
             _ => self.extents.push((from, len)),

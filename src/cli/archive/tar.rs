@@ -1,9 +1,12 @@
-//! An archive as a tar stream: written in one pass, read through an index of its members.
+//! The tar form of an archive. It is written as a stream in one pass, and is read in place through an index
+//! of its members.
 //!
 //! # Invariants
 //!
-//! * Only plain files and folders are taken from a tar file; nothing is ever unpacked to a name that it chooses.
-//! * A stream without its end mark, or with bytes behind it, is truncated or altered.
+//! * Only regular files and directories are accepted in a tar file. Nothing is ever extracted to a path that
+//!   the tar file specifies.
+//! * A tar file that lacks the end-of-archive marker, or has nonzero bytes after it, is rejected as truncated
+//!   or modified.
 
 use super::checksum::{Pace, write_all};
 use super::disk::Slot;
@@ -17,12 +20,13 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-/// Everything in a tar file is a multiple of it.
+/// The tar block size. Every header and every padded member is a multiple of it.
 const RECORD: u64 = 512;
-/// Two empty records end it.
+/// The length of the end-of-archive marker, which is two blocks of zeros.
 const END: u64 = 2 * RECORD;
 
-/// Writes a whole backup; `seconds` is the time that its members get.
+/// Writes a full backup as a tar stream, and returns its manifest. `seconds` is the modification time of the
+/// members, as a Unix timestamp.
 pub fn write<D: Disk>(
     mut manifest: Manifest,
     plan: Plan<D>,
@@ -40,6 +44,7 @@ pub fn write<D: Disk>(
         manifest.logs.push(LogMember { file, ..member });
     }
     manifest.digest = plan.digest;
+    // The manifest comes last, because the checksums are only known once the members have been copied.
     let bytes = manifest.to_bytes();
     head(MANIFEST, bytes.len() as u64, seconds, out)?;
     write_all(out, &bytes)?;
@@ -83,21 +88,23 @@ fn pad(size: u64, out: &mut dyn Write) -> Result<(), Fault> {
     write_all(out, [0; RECORD as usize].get(..rest).unwrap_or(&[]))
 }
 
-/// What a tar file holds.
+/// The contents of a tar file.
 pub struct Index {
-    /// Members by their path, where their bytes lie.
+    /// The location of each member, by path. This does not include the manifest.
     pub members: BTreeMap<PathBuf, Slot>,
-    /// Bytes of the manifest.
+    /// The contents of the manifest.
     pub manifest: Vec<u8>,
 }
 
-/// Reads the headers of the tar file `path`.
+/// Reads the headers and the manifest of the tar file `path`, and checks the file's structure.
 pub fn index<D: Disk>(disk: &D, path: &Path) -> Result<Index, Fault> {
     let open = |e: io::Error| Fault::io("cannot read", path, &e);
     let file = disk.open_read(path).map_err(open)?;
     let len = file.len().map_err(open)?;
     let mut found = Found { members: BTreeMap::new(), last: "the first header".to_owned(), end: 0 };
     let mut archive = tar::Archive::new(Reading { file, at: 0 });
+    // In raw mode, extension headers appear as entries of their own, and are rejected like any other special
+    // entry.
     let entries = archive.entries_with_seek().map_err(open)?.raw(true);
     for entry in entries {
         let entry = entry.map_err(|e| found.broken(len, &e))?;
@@ -107,11 +114,12 @@ pub fn index<D: Disk>(disk: &D, path: &Path) -> Result<Index, Fault> {
     found.check_end(&file, path, len)?;
     let Some(slot) = found.members.remove(Path::new(MANIFEST)) else {
         let what =
-            "manifest.json, which is written last, is missing: the archive is truncated, or none of ours";
+            "manifest.json, which is written last, is missing, so the archive is truncated or is not an \
+             Oxkeeper backup";
         return Err(Fault::archive(&found.last, found.end, what));
     };
     if slot.len > ARCHIVE_MANIFEST_BYTES as u64 {
-        let what = format!("it has {} bytes, at most {ARCHIVE_MANIFEST_BYTES} are read", slot.len);
+        let what = format!("the manifest has {} bytes, but the limit is {ARCHIVE_MANIFEST_BYTES}", slot.len);
         return Err(Fault::archive(MANIFEST, 0, what));
     }
     let mut manifest = vec![0; usize::try_from(slot.len).unwrap_or(0)];
@@ -120,17 +128,19 @@ pub fn index<D: Disk>(disk: &D, path: &Path) -> Result<Index, Fault> {
     Ok(Index { members: found.members, manifest })
 }
 
+/// Collects the members of a tar file while its headers are read.
 struct Found {
     members: BTreeMap<PathBuf, Slot>,
-    /// The last member, and where the next header is.
+    /// The name of the last entry that was read, for error messages.
     last: String,
+    /// The offset of the next header.
     end: u64,
 }
 
 impl Found {
     fn broken(&self, len: u64, e: &io::Error) -> Fault {
         let what = match self.end >= len || e.kind() == io::ErrorKind::UnexpectedEof {
-            true => format!("the archive ends at byte {len}, inside of a header: it is truncated"),
+            true => format!("the archive ends at byte {len}, in the middle of a header, so it is truncated"),
             false => format!("the header at byte {} of the archive cannot be read: {e}", self.end),
         };
         Fault::archive(&self.last, self.end, what)
@@ -147,26 +157,26 @@ impl Found {
             return Ok(());
         }
         if !kind.is_file() {
-            return Err(Fault::archive(&name, 0, "it is no plain file: none of ours has it"));
+            return Err(Fault::archive(&name, 0, "the entry is not a regular file, which never occurs in an Oxkeeper backup"));
         }
         if self.end > len {
-            let what = format!("the archive ends at byte {len}, inside of this member: it is truncated");
+            let what = format!("the archive ends at byte {len}, in the middle of this file, so it is truncated");
             return Err(Fault::archive(&name, len.saturating_sub(at).min(size), what));
         }
         let slot = Slot { file: path.to_owned(), at, len: size };
         if self.members.insert(PathBuf::from(&name), slot).is_some() {
-            return Err(Fault::archive(&name, 0, "it stands twice in the archive"));
+            return Err(Fault::archive(&name, 0, "the file appears twice in the archive"));
         }
         if self.members.len() > ARCHIVE_MEMBERS {
-            return Err(Fault::archive(&name, 0, format!("there are more than {ARCHIVE_MEMBERS} members")));
+            return Err(Fault::archive(&name, 0, format!("the archive contains more than {ARCHIVE_MEMBERS} files")));
         }
         Ok(())
     }
 
-    /// Behind the last member stand two empty records, and nothing but zeros.
+    /// Checks that the last member is followed by the end-of-archive marker, and by nothing but zeros.
     fn check_end<F: DiskFile>(&self, file: &F, path: &Path, len: u64) -> Result<(), Fault> {
         if len < self.end.saturating_add(END) {
-            let what = format!("the archive ends at byte {len} without its end mark: it is truncated");
+            let what = format!("the archive ends at byte {len} without an end-of-archive marker, so it is truncated");
             return Err(Fault::archive(&self.last, self.end, what));
         }
         let (mut at, mut buf) = (self.end, vec![0; 64 << 10]);
@@ -175,15 +185,15 @@ impl Found {
             let Some(bytes) = buf.get(..n).filter(|b| !b.is_empty()) else { break };
             if let Some(i) = bytes.iter().position(|b| *b != 0) {
                 let what =
-                    format!("byte {} of the archive, behind its last member, is not zero", at + i as u64);
-                return Err(Fault::archive("the end mark", at + i as u64 - self.end, what));
+                    format!("byte {} of the archive, after the last file, is not zero", at + i as u64);
+                return Err(Fault::archive("the end-of-archive marker", at + i as u64 - self.end, what));
             }
             at += n as u64;
         }
         self.check_padding(file, path)
     }
 
-    /// Between a member and the next header stand zeros.
+    /// Checks that the padding between each member and the next header consists of zeros.
     fn check_padding<F: DiskFile>(&self, file: &F, path: &Path) -> Result<(), Fault> {
         let mut buf = [0; RECORD as usize];
         for (name, slot) in &self.members {
@@ -192,14 +202,14 @@ impl Found {
             let padding = buf.get_mut(..rest).unwrap_or(&mut []);
             file.read_at(padding, end).map_err(|e| Fault::io("cannot read", path, &e))?;
             if padding.iter().any(|b| *b != 0) {
-                return Err(Fault::archive(&name.to_string_lossy(), slot.len, "what follows it is not zero"));
+                return Err(Fault::archive(&name.to_string_lossy(), slot.len, "the padding after the file is not all zeros"));
             }
         }
         Ok(())
     }
 }
 
-/// A file with a position.
+/// Adapts a [`DiskFile`] to `Read` and `Seek`, which the `tar` crate requires.
 struct Reading<F: DiskFile> {
     file: F,
     at: u64,

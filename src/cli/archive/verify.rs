@@ -1,9 +1,12 @@
-//! Reads an archive whole and compares everything with its manifest.
+//! Reads a whole archive and compares it with its manifest.
+//!
+//! Each member is read twice: once to verify its checksums, and once to parse its records. Only one block and
+//! one record are in memory at a time.
 //!
 //! # Invariants
 //!
-//! * What passed holds exactly the transactions and znodes that its manifest states, bit for bit as written.
-//! * Cost is two passes over each member; memory one block and one record.
+//! * An archive that passes is unchanged, bit for bit, and contains exactly the transactions and znodes that
+//!   its manifest describes.
 
 use super::checksum::Pace;
 use super::manifest::{FileSums, LogMember, SnapshotMember, hex};
@@ -23,7 +26,7 @@ use sha2::{Digest as _, Sha256};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-/// Verifies every member.
+/// Verifies the checksums and the contents of every member.
 pub fn verify<D: Disk>(archive: &Archive<D>, pace: &mut Pace, progress: &mut Progress) -> Result<(), Fault> {
     for s in &archive.manifest.snapshots {
         bytes(archive, &s.file, pace, progress)?;
@@ -36,7 +39,8 @@ pub fn verify<D: Disk>(archive: &Archive<D>, pace: &mut Pace, progress: &mut Pro
     Ok(())
 }
 
-/// Block by block, so that damage has a place.
+/// Verifies the checksums of a member. The CRC of each block locates any damage, and the SHA-256 covers the
+/// whole file.
 fn bytes<D: Disk>(
     archive: &Archive<D>,
     f: &FileSums,
@@ -52,7 +56,7 @@ fn bytes<D: Disk>(
         let n = file.read_at(&mut buf, at).map_err(|e| Fault::io("cannot read", path, &e))?;
         let block = buf.get(..n).unwrap_or(&[]);
         if crc32fast::hash(block) != *sum {
-            let what = format!("the checksum of its {n} bytes from there does not match: it is altered");
+            let what = format!("the checksum of a block of {n} bytes does not match, so the file was damaged or modified");
             return Err(Fault::archive(&f.name, at, what));
         }
         sha.update(block);
@@ -62,12 +66,12 @@ fn bytes<D: Disk>(
         progress.at(at);
     }
     if at != f.size || hex(&sha.finalize()) != f.sha256.to_ascii_lowercase() {
-        return Err(Fault::archive(&f.name, 0, "its SHA-256 does not match: it is altered"));
+        return Err(Fault::archive(&f.name, 0, "the SHA-256 checksum does not match, so the file was damaged or modified"));
     }
     Ok(())
 }
 
-/// A flaw inside of a member, by its place there.
+/// Converts a storage error that has a file offset into an archive error for the member `name`.
 fn inside(name: &str, e: StorageError) -> Fault {
     match &e.place {
         Some(place) => Fault::archive(name, place.offset, e.what.clone()),
@@ -75,6 +79,7 @@ fn inside(name: &str, e: StorageError) -> Fault {
     }
 }
 
+/// A visitor that discards everything. `read_snapshot` itself validates and counts the znodes.
 struct Count;
 
 impl SnapshotVisitor for Count {
@@ -87,7 +92,7 @@ impl SnapshotVisitor for Count {
     }
 }
 
-/// The snapshot of a member, as a file of the archive's disk.
+/// Returns the snapshot file on the archive's disk that corresponds to a manifest entry.
 pub fn snapshot_file(s: &SnapshotMember) -> SnapshotFile {
     let path = PathBuf::from(&s.file.name);
     let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
@@ -95,7 +100,7 @@ pub fn snapshot_file(s: &SnapshotMember) -> SnapshotFile {
     SnapshotFile { zxid: s.zxid.0, compression, path }
 }
 
-/// The piece of a member, as a file of the archive's disk.
+/// Returns the log file on the archive's disk that corresponds to a manifest entry.
 pub fn log_file(l: &LogMember) -> LogFile {
     LogFile { first: l.first.0, path: PathBuf::from(&l.file.name) }
 }
@@ -104,7 +109,7 @@ fn snapshot<D: Disk>(archive: &Archive<D>, s: &SnapshotMember) -> Result<(), Fau
     let name = &s.file.name;
     let info = read_snapshot(&archive.disk, &snapshot_file(s), &mut Count).map_err(|e| inside(name, e))?;
     if info.nodes != s.znodes {
-        let what = format!("it has {} znodes, the manifest says {}", info.nodes, s.znodes);
+        let what = format!("the snapshot has {} znodes, but the manifest lists {}", info.nodes, s.znodes);
         return Err(Fault::archive(name, 0, what));
     }
     Ok(())
@@ -124,8 +129,10 @@ fn log<D: Disk>(archive: &Archive<D>, l: &LogMember) -> Result<(), Fault> {
     })
     .map_err(|e| inside(name, e))?;
     let stated = (Some(l.first.0), (l.last.0, l.last_checksum), l.transactions);
+    // Unlike a server's log, an archived log has no padding and no torn write, so its last record must end
+    // exactly at the end of the file.
     if torn.is_some() || (first, last, count) != stated || end != l.file.size {
-        let what = format!("it holds {count} transactions up to {}, the manifest says otherwise", last.0);
+        let what = format!("the log has {count} transactions and ends at {}, which does not match the manifest", last.0);
         return Err(Fault::archive(name, end, what));
     }
     Ok(())

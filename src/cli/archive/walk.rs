@@ -1,13 +1,18 @@
-//! Walks the transactions of log segments in order, each once, while a server may be writing them.
+//! Visits the transactions in a sequence of log segments, in order and once each, while a server may be
+//! writing to them.
+//!
+//! The walk starts from a *base*, which is the zxid of the snapshot that the log continues.
 //!
 //! # Invariants
 //!
-//! * What is visited behind the base follows it without a gap; a gap, or a bad record that is not the torn
-//!   end of the last write, is damage and named. (Within the base there may be gaps: a learner of ZooKeeper's
-//!   that is sent a snapshot goes on in the log file that it had.)
-//! * A record that stands twice (ZooKeeper's followers log again what they are sent again) is visited once.
-//! * The end of the newest segment is where whole records end at that moment. Records that appear behind it
-//!   meanwhile are read as well; they never count as hidden by damage.
+//! * The visited transactions after the base have no gaps. A gap is reported as damage, and so is an invalid
+//!   record unless it belongs to a torn write at the end of the log.
+//! * Gaps are allowed up to the base, because a ZooKeeper learner that receives a snapshot keeps appending to
+//!   its existing log file.
+//! * A duplicate record is visited only once. ZooKeeper followers log a transaction again if the leader sends
+//!   it again.
+//! * The newest segment ends at its last complete record. If the server appends records while the walk is
+//!   checking that end, they are read as well, and are not mistaken for valid records after a damaged one.
 
 use crate::disk::Disk;
 use crate::limits::{BACKUP_RESCANS, LOG_REPEATS};
@@ -23,21 +28,26 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::path::Path;
 
-/// A transaction in its place.
+/// A transaction record and its position in the log.
 pub struct Step<'a> {
-    /// Index of its segment.
+    /// The index of the segment that contains the record.
     pub segment: usize,
-    /// The record.
+    /// The record itself.
     pub entry: Entry<'a>,
-    /// Behind its closing byte.
+    /// The file offset directly after the record's terminating byte.
     pub end: u64,
 }
 
-/// Is told each transaction; may end the walk.
+/// A callback that is called for each transaction, and can stop the walk.
 pub type Visit<'v> = dyn FnMut(&Step<'_>) -> Result<ControlFlow<()>> + 'v;
 
-/// Walks `logs`, oldest first, from the state of `base` (a snapshot's zxid; zero where the logs stand alone).
-/// What it ends with that is not damage (an interrupted write) is returned as a text.
+/// Visits the transactions in `logs`, oldest first.
+///
+/// `base` is the zxid of the snapshot that the logs continue, or zero if there is none. Transactions up to
+/// `base` are visited too, if the logs contain them.
+///
+/// If the log ends with a torn write, which does not count as damage, returns a notice about it for the
+/// operator.
 pub fn walk<D: Disk>(
     disk: &D,
     logs: &[LogFile],
@@ -46,11 +56,12 @@ pub fn walk<D: Disk>(
 ) -> Result<Option<String>> {
     let mut order = Order { base, ..Order::default() };
     for (segment, log) in logs.iter().enumerate() {
+        // The offset at which a rescan of this segment resumes. Earlier records have already been visited.
         let mut from = 0;
         for attempt in 0..=BACKUP_RESCANS {
             let mut reader = SegmentReader::open(disk, &log.path)?;
             if reader.header() == HeaderState::Foreign {
-                let what = "the file is no transaction log: wrong magic";
+                let what = "the file is not a transaction log: its magic number is wrong";
                 return Err(StorageError::damage(&log.path, 0, None, what));
             }
             order.before = None;
@@ -67,8 +78,12 @@ pub fn walk<D: Disk>(
             let last = order.last().unwrap_or_default();
             let next = logs.get(segment + 1).map(|l| l.first);
             if next.is_some() && last.next() == next {
-                break; // the next one goes on exactly here, however this one ends
+                // The next segment starts with the very next zxid, so nothing is missing, whatever the rest
+                // of this segment contains.
+                break;
             }
+            // Sequential reading has stopped. Search the rest of the file for valid records, to distinguish
+            // the end of the log from damage in the middle of it.
             let behind = look_behind(&reader, end.offset.max(HEADER as u64), last)?;
             let grew = attempt == 0 || end.offset > from;
             from = end.offset;
@@ -77,14 +92,17 @@ pub fn walk<D: Disk>(
                     return Ok(Some(torn(&log.path, end.offset)));
                 }
                 None => break,
-                // Written while we were reading: it is whole by now.
+                // The server was probably writing at this offset while it was read, and has finished by now.
+                // Scan the segment again.
                 Some(_) if next.is_none() && grew && attempt < BACKUP_RESCANS => {}
+                // All valid records are close enough to belong to the same group commit, whose writes a crash
+                // can persist in any order. So this is a torn write too.
                 Some(_) if next.is_none() && behind.far.is_none() => {
                     return Ok(Some(torn(&log.path, end.offset)));
                 }
                 Some(hidden) => {
-                    let why = end.flaw.map_or("zeros stand where a record should", |f| f.text());
-                    let what = format!("{why}, but {} at offset {} is whole", hidden.zxid, hidden.offset);
+                    let why = end.flaw.map_or("there are zeros where a record should be", |f| f.text());
+                    let what = format!("{why}, but a valid record for {} follows at offset {}", hidden.zxid, hidden.offset);
                     return Err(StorageError::damage(&log.path, end.offset, last.next(), what));
                 }
             }
@@ -94,17 +112,17 @@ pub fn walk<D: Disk>(
 }
 
 fn torn(path: &Path, offset: u64) -> String {
-    format!("{}: an interrupted write behind offset {offset} is left out", path.display())
+    format!("{}: ignored an incomplete write after offset {offset}", path.display())
 }
 
-/// Judges the place of each record.
+/// Checks that records are in zxid order without gaps, and detects duplicates.
 #[derive(Default)]
 struct Order {
-    /// What a snapshot holds need not be there.
+    /// The zxid of the snapshot. Transactions up to it may be missing from the log.
     base: Zxid,
-    /// Zxids and checksums of the last records, ascending.
+    /// The zxids and checksums of the most recent records, in ascending order.
     known: VecDeque<(Zxid, u32)>,
-    /// The record before, in this file.
+    /// The zxid of the previous record in the current file.
     before: Option<Zxid>,
 }
 
@@ -113,7 +131,8 @@ impl Order {
         self.known.back().map(|(zxid, _)| *zxid)
     }
 
-    /// Is it the next one (true), or one that is known already?
+    /// Returns `true` if the record is the next transaction, and `false` if it is a duplicate that must be
+    /// skipped. Fails for a gap or any other violation of the order.
     fn takes(&mut self, entry: &Entry<'_>, path: &Path) -> Result<bool> {
         let zxid = entry.zxid;
         let before = self.before.replace(zxid);
@@ -128,14 +147,14 @@ impl Order {
             self.known.push_back((zxid, entry.checksum));
             return Ok(true);
         }
-        // ZooKeeper may log a failed request under the zxid of the request before it.
+        // ZooKeeper may log a failed request with the same zxid as the request before it.
         let failed = entry_kind(entry.bytes) == Some(kind::ERROR) && before == Some(zxid);
         let place = self.known.binary_search_by_key(&zxid, |(z, _)| *z).ok();
         let same = place.and_then(|i| self.known.get(i)).is_some_and(|(_, sum)| *sum == entry.checksum);
         if zxid <= last && (failed || same) {
             return Ok(false);
         }
-        let what = format!("transactions are missing or out of order: {zxid} stands behind {last}");
+        let what = format!("transactions are missing or out of order: {zxid} comes after {last}");
         Err(StorageError::damage(path, entry.offset, Some(zxid), what))
     }
 }
@@ -199,7 +218,7 @@ mod tests {
             assert_eq!(walked.is_ok(), whole, "from a snapshot of {base}");
         }
         let other = segment(&d, 3, &[(3, 9), (4, 4)], 0);
-        assert!(all(&d, &[a, other]).is_err(), "another transaction of the same number");
+        assert!(all(&d, &[a, other]).is_err(), "a different transaction with the same zxid");
     }
 
     #[test]

@@ -13,11 +13,13 @@ use crate::types::decision::{Operation, Recorded, RecordsOfZnode};
 use crate::types::java::rfc3339;
 use crate::types::{SessionId, Zxid};
 
-/// The newest `most` changes of `znode` in the logs of `dirs`. The server may be running.
+/// Returns up to `most` of the newest changes to `znode` in the logs of `dirs`, newest first. The server may
+/// be running.
 pub fn of_znode(dirs: &Dirs, znode: &str, most: usize) -> Result<RecordsOfZnode, Fault> {
     let disk = RealDisk::new();
     let logs = names::logs(&disk, &dirs.log())?;
-    // A member that was sent a snapshot has a gap in its logs before it.
+    // A member that received a snapshot from the leader has a gap in its logs before that snapshot. Using the
+    // newest snapshot as the base allows for such gaps.
     let base = names::snapshots(&disk, &dirs.snap())?.iter().map(|snapshot| snapshot.zxid).max();
     let mut changes = VecDeque::new();
     let mut cut = false;
@@ -36,7 +38,7 @@ pub fn of_znode(dirs: &Dirs, znode: &str, most: usize) -> Result<RecordsOfZnode,
     Ok(RecordsOfZnode { newest: changes.into(), cut })
 }
 
-/// What a transaction does to `znode`, in order.
+/// Returns the operations that a transaction performs on `znode`, in order.
 fn operations(txn: &Txn, znode: &str) -> Vec<Operation> {
     match txn {
         Txn::Create(new) | Txn::CreateTtl(new, _) | Txn::CreateContainer(new) if new.path == znode => {
@@ -48,7 +50,7 @@ fn operations(txn: &Txn, znode: &str) -> Vec<Operation> {
         Txn::CloseSession { paths } if paths.iter().flatten().any(|path| path == znode) => {
             vec![Operation::EphemeralDelete]
         }
-        // A multi with a failed part changed nothing.
+        // A multi with a failed operation has no effect at all.
         Txn::Multi(parts) if parts.iter().all(|part| part.kind != kind::ERROR) => {
             parts.iter().flat_map(|part| operations(&part.txn, znode)).collect()
         }

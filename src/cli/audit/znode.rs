@@ -1,8 +1,8 @@
-//! `oxkeeper audit znode`: who did what to a znode, from audit files and the transaction log.
+//! `oxkeeper audit znode`: shows who did what to a znode, based on audit files and the transaction log.
 //!
-//! The two sources complement each other. An audit file names the user, but has only the writes of that member's own
-//! clients, and zxids only in the layout `json`. The transaction log of any member has every write with its zxid, but
-//! only the session that made it.
+//! The two sources complement each other. An audit file identifies the user, but contains only the writes of
+//! clients that were connected to that member, and includes zxids only in the `json` layout. The transaction
+//! log of any member contains every write with its zxid, but identifies only the session.
 
 use std::collections::HashSet;
 use std::io::{self, Write as _};
@@ -22,32 +22,33 @@ Examples:
   oxkeeper audit znode /hbase/master /var/log/oxkeeper/audit.log --config /etc/oxkeeper/zoo.cfg
   oxkeeper audit znode /hbase/master zk1/audit.log zk2/audit.log zk3/audit.log";
 
-const NO_RECORD: &str = "these audit files have no record of this znode. A write is recorded only by the member that the \
-    client was connected to: run this command on the other members too, or name copies of their files. Records may also \
-    have been rotated away";
+const NO_RECORD: &str = "these audit files contain no record of this znode. A write is recorded only by the member that the \
+     client was connected to, so run this command on the other members too, or pass copies of their \
+     audit files. Older records may also have been deleted by log rotation";
 
 const ADD_THE_LOG: &str =
-    "add --config ZOO_CFG to list the writes of all members, with their zxids, from the transaction log";
+    "add --config ZOO_CFG to also read the transaction log, which has the writes of all members and \
+     their zxids";
 
-/// A znode, and where its records are.
+/// Arguments of `oxkeeper audit znode`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ZnodeArgs {
-    /// Path of the znode
+    /// The path of the znode
     #[arg(value_name = "ZNODE")]
     pub path: String,
-    /// The newest audit file (audit.file) of each member; older ones beside it are read, too
+    /// The current audit file (audit.file) of each member; rotated files in the same directory are read too
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
-    /// At most so many records
+    /// Maximum number of records to show
     #[arg(long, value_name = "N", default_value_t = 100)]
     pub most: usize,
-    /// The server whose transaction log is read as well.
+    /// The server whose transaction log is searched in addition to the audit files.
     #[command(flatten)]
     pub data: DataArgs,
 }
 
-/// Runs the command; returns the exit code.
+/// Runs `oxkeeper audit znode` and returns the exit status.
 pub fn run(args: &ZnodeArgs) -> i32 {
     let mut found = match audit_records(args) {
         Ok(found) => found,
@@ -60,14 +61,14 @@ pub fn run(args: &ZnodeArgs) -> i32 {
             Err(e) => return unreadable(&e),
         }
     }
-    // The sort is stable, so records of one millisecond keep the order of their file.
+    // The sort is stable, so records with the same millisecond keep their order from the file.
     found.newest.sort_by(|a, b| b.time.cmp(&a.time));
     let out = &mut io::stdout().lock();
     for record in found.newest.iter().take(args.most) {
         let Recorded { time, who, address, operation, result, zxid } = record;
         let zxid = zxid.as_deref().unwrap_or("-");
         if writeln!(out, "{time}\t{who}\t{address}\t{operation}\t{result}\t{zxid}").is_err() {
-            return 0; // a closed pipe (`| head`)
+            return 0; // The reader has closed the pipe (`| head`).
         }
     }
     if found.cut || found.newest.len() > args.most {
@@ -87,14 +88,14 @@ fn audit_records(args: &ZnodeArgs) -> io::Result<RecordsOfZnode> {
     Ok(all)
 }
 
-/// Adds the transactions that no audit record names.
+/// Adds the logged transactions whose zxid does not already appear in an audit record.
 fn add_transactions(found: &mut RecordsOfZnode, logged: RecordsOfZnode) {
     let named: HashSet<Option<String>> = found.newest.iter().map(|record| record.zxid.clone()).collect();
     found.newest.extend(logged.newest.into_iter().filter(|transaction| !named.contains(&transaction.zxid)));
     found.cut |= logged.cut;
 }
 
-/// Explains what the audit records lack, and where to find it.
+/// Returns hints about information that the audit records may be missing, and where to find it.
 fn hints(args: &ZnodeArgs, audited: &RecordsOfZnode) -> Vec<String> {
     let mut hints = Vec::new();
     if audited.newest.is_empty() && !audited.cut {
@@ -115,7 +116,8 @@ fn hints(args: &ZnodeArgs, audited: &RecordsOfZnode) -> Vec<String> {
     hints
 }
 
-/// The path that a client would have asked for, if the name ends with a sequence number.
+/// If the path ends with a ten-digit sequence number, returns the path without it. That is the path in the
+/// client's create request.
 fn sequential_prefix(path: &str) -> Option<&str> {
     let (prefix, number) = path.split_at_checked(path.len().checked_sub(10)?)?;
     number.bytes().all(|byte| byte.is_ascii_digit()).then_some(prefix)

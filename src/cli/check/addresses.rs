@@ -1,6 +1,8 @@
-//! Warnings about the host names in this member's own server line.
+//! Warns about host names in this member's own `server.N` line that other members may be unable to connect
+//! to.
 //!
-//! A server with such a name starts, and the other members then fail to reach it.
+//! Such a name does not prevent the server from starting, so the problem would otherwise only appear when the
+//! other members try to connect.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -41,17 +43,18 @@ impl Problem {
     fn remedy(&self) -> &'static str {
         match self {
             Problem::OnlyLoopback(_) => {
-                "give the name its real address in /etc/hosts, or set quorumListenOnAllIPs=true"
+                "map the name to the machine's real address in /etc/hosts, or set quorumListenOnAllIPs=true"
             }
             Problem::FirstNotLocal(_) => {
-                "correct the name, or set quorumListenOnAllIPs=true if the address is forwarded"
+                "correct the host name, or set quorumListenOnAllIPs=true if that address is forwarded \
+                 to this machine"
             }
-            Problem::NoIpv4 => "give the name an IPv4 address, or remove the flag",
+            Problem::NoIpv4 => "give the name an IPv4 address, or remove java.net.preferIPv4Stack",
         }
     }
 }
 
-/// Adds a warning for each name of this member on which others may not reach it.
+/// Adds a warning for each host name of this member at which other members may be unable to reach it.
 pub fn check(loaded: &mut Loaded) {
     let Some(settings) = &loaded.settings else { return };
     let quorum = &settings.quorum;
@@ -65,13 +68,14 @@ pub fn check(loaded: &mut Loaded) {
     let place = line
         .map_or_else(|| Place::whole("start"), |line| Place { source: line.source.clone(), line: line.line });
     for host in own.addresses.iter().map(|address| address.host.as_str()) {
-        // A literal address means what it says, and a name that all members share is an ensemble on one machine.
+        // An IP address is taken to be intentional. If all members have the same host name, the ensemble runs
+        // on one machine, where a loopback address works.
         let is_shared =
             members.values().all(|member| member.addresses.iter().any(|other| other.host == host));
         if host.parse::<IpAddr>().is_ok() || is_shared {
             continue;
         }
-        // A name that cannot be resolved or bound at all is reported with the ports.
+        // A name that cannot be resolved or bound at all is already reported by the port check.
         let Ok(resolved) = resolve(host, 0) else { continue };
         let Ok(sockets) = Sockets::bind(Some(host), 0, settings.ip_stack) else { continue };
         let resolved: Vec<IpAddr> = resolved.iter().map(SocketAddr::ip).collect();
@@ -82,10 +86,13 @@ pub fn check(loaded: &mut Loaded) {
     }
 }
 
-/// `resolved` are all addresses of `host` with IPv4 first, and `local` those that the server listens on.
+/// Returns the problem with a host name, if it has one.
+///
+/// `resolved` contains all addresses of `host`, IPv4 first. `local` contains those that the server can listen
+/// on.
 fn problem(host: &str, resolved: &[IpAddr], local: &[IpAddr], stack: IpStack) -> Option<Problem> {
     let first = *resolved.first()?;
-    // Debian and Ubuntu give the machine's own name the address 127.0.1.1 in /etc/hosts.
+    // Debian and Ubuntu map the machine's own host name to 127.0.1.1 in `/etc/hosts`.
     if resolved.iter().all(IpAddr::is_loopback) && !host.starts_with("localhost") {
         Some(Problem::OnlyLoopback(first))
     } else if !local.contains(&first) {
