@@ -1,14 +1,23 @@
-//! Accepting Kerberos: the keys of one service in a keytab, one exchange of tokens (RFC 4752).
+//! The server side of the SASL GSSAPI mechanism (RFC 4752).
+//!
+//! An `Acceptor` holds the keys of one service and is shared by all connections. Each authentication has its
+//! own `GssapiExchange`.
+//!
+//! A ticket is accepted only if it is encrypted with a key of the configured service, even if the keytab
+//! holds other services too. Several principals may share one key, as the names of an Active Directory
+//! machine account do (`HOST$`, `host/zk1`, `zookeeper/zk1`). Any ticket that such a key decrypts counts as a
+//! ticket for this service.
 //!
 //! # Invariants
 //!
-//! * Accepting a ticket needs only the keytab: no KDC, name server or environment variable.
-//! * A key of another service in the keytab opens nothing. Names may share a key, as those of a machine in Active
-//!   Directory do (`HOST$`, `host/zk1`, `zookeeper/zk1`): what it opens is for us.
-//! * The client's name is judged right after its ticket, before the last reply, so that it learns of a refusal.
-//! * Who it is says the ticket; the authorization id that a client asks for is ignored.
-//! * No security layer is offered, so none can be chosen; encryption is TLS's task.
-//! * The replay cache is on, and is a file of this server alone.
+//! * Accepting a ticket needs only the keytab. It does not depend on a KDC, on DNS or on environment
+//!   variables.
+//! * The client's name is checked as soon as its ticket is accepted. That is before the last reply, so a
+//!   rejected client receives an error.
+//! * The client's identity comes from the ticket alone. An authorization id that the client requests is
+//!   ignored.
+//! * No SASL security layer is offered. Encryption is left to TLS.
+//! * Replay detection is always on, and its cache file is not shared with other servers.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -32,20 +41,23 @@ use crate::auth::sasl::{Login, Mechanism, Refusal};
 use crate::limits::QUOTED_INPUT;
 use crate::os::clock;
 
-/// The only security layer on offer, none, with no room for wrapped messages.
+/// The server's offer of security layers (RFC 4752, section 3.1): one byte that allows only "no security
+/// layer", and three bytes for a maximum message size of zero.
 const OFFER: [u8; 4] = [1, 0, 0, 0];
-/// That layer.
+/// The bit that means "no security layer".
 const NO_LAYER: u8 = 1;
 
-/// What accepting needs to know.
+/// The settings needed to accept Kerberos tickets.
 #[derive(Clone, PartialEq, Eq)]
 pub struct GssapiConfig {
-    /// The keytab file.
+    /// The path of the keytab.
     pub keytab: PathBuf,
-    /// The configured principal: `zookeeper/host@REALM`, `zookeeper/host`, `zookeeper@REALM`, or the service's name
-    /// alone. Its first component is the service; keys of any host of it are accepted for.
+    /// The configured principal: `zookeeper/host@REALM`, `zookeeper/host`, `zookeeper@REALM`, or just the
+    /// service name. Only its first component, the service name, restricts which tickets are accepted. A
+    /// ticket may be for any host of that service whose key is in the keytab.
     pub principal: String,
-    /// File of the replay cache, in a directory that only this server writes; without, the library's own.
+    /// The path of the replay cache, in a directory that only this server writes to. With `None`, the library
+    /// uses its default replay cache.
     pub replay_cache: Option<PathBuf>,
 }
 
@@ -55,30 +67,33 @@ impl fmt::Debug for GssapiConfig {
     }
 }
 
-/// Accepts Kerberos logins for one service; shared by all connections.
+/// Accepts Kerberos tickets for one service. It is shared by all connections.
 pub(super) struct Acceptor {
     creds: Credentials,
     keytab: KeytabFile,
+    /// The service name, such as `zookeeper`, spelled as in the keytab.
     service: String,
     names: Names,
     meters: Arc<dyn Meters>,
 }
 
 impl Acceptor {
-    /// Opens the keytab and makes sure that it serves.
+    /// Opens the keytab, checks that it has a key for the configured principal, and acquires the GSSAPI
+    /// credentials.
     pub fn open(
         config: &GssapiConfig,
         names: Names,
         meters: Arc<dyn Meters>,
     ) -> Result<Acceptor, KerberosError> {
         let keytab = KeytabFile::open(&config.keytab)?;
-        let held = keytab.now().map_err(|why| KerberosError::config(why, "put a good keytab there"))?;
+        let held = keytab.now().map_err(|why| KerberosError::config(why, "replace it with a valid keytab"))?;
         let service = service(&held, config)?;
         let creds = Credentials::acquire(config, &service, &held)?;
         Ok(Acceptor { creds, keytab, service, names, meters })
     }
 
-    /// What the keytab holds for the service now, for people: names and key numbers.
+    /// Lists the principals and key version numbers that the keytab currently holds for the service, as text
+    /// for the log. Fails if the keytab is unreadable or has no key for the service.
     pub fn look(&self) -> Result<String, String> {
         let keytab = self.keytab.now()?;
         let mut keys: Vec<String> =
@@ -86,7 +101,7 @@ impl Acceptor {
         keys.dedup();
         match keys.is_empty() {
             true => Err(format!(
-                "the keytab has no key of {} any more; nobody can log in by Kerberos",
+                "the keytab no longer has a key for {}, so no client can authenticate with Kerberos",
                 self.service
             )),
             false => Ok(keys.join(", ")),
@@ -94,59 +109,64 @@ impl Acceptor {
     }
 }
 
-/// The service that the configured principal is of, spelled as in the keytab, which must have a key of it.
+/// Returns the service name of the configured principal, spelled as in the keytab. Fails if the keytab has no
+/// key for that principal.
 fn service(keytab: &Keytab, config: &GssapiConfig) -> Result<String, KerberosError> {
     let (path, principal) = (config.keytab.display(), &config.principal);
     let of_service = || {
         let alone = !principal.contains(['/', '@']);
         keytab.entries.iter().find(|e| alone && e.primary().eq_ignore_ascii_case(principal))
     };
+    // The setting is either a service name or a principal. An exact match is preferred to one that differs in
+    // case.
     let exact = keytab.of_service(principal).next();
     if let Some(entry) = exact.or_else(|| keytab.named(principal)).or_else(of_service) {
         return Ok(entry.primary().to_owned());
     }
     let held = keytab.principals().join(", ");
-    let held = if held.is_empty() { "no key at all" } else { &held };
-    let what = format!("the keytab {path} has no key of {principal}; it has {held}");
-    Err(KerberosError::config(what, "export that principal into it, or correct the principal"))
+    let held = if held.is_empty() { "no keys" } else { &held };
+    let what = format!("the keytab {path} has no key for {principal}; it contains {held}");
+    Err(KerberosError::config(what, "export that principal to the keytab, or correct the configured principal"))
 }
 
-/// How far an exchange is.
+/// The progress of a GSSAPI exchange.
 enum State {
-    /// Nothing came yet.
+    /// Waiting for the client's AP-REQ.
     Start,
-    /// The AP-REP was sent; the client answers with nothing.
+    /// The server has sent the AP-REP and expects an empty token in response.
     Offer(Login),
-    /// The layers were offered; the client chooses.
+    /// The server has offered its security layers and expects the client's choice.
     Choice(Login),
     Over,
 }
 
-/// What one token led to.
+/// The result of processing one token from the client.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// This token is sent.
+    /// Send this token to the client and wait for its next one.
     Reply(Vec<u8>),
-    /// The client is logged in; nothing more is sent.
+    /// The client is authenticated. There is no further token to send.
     Done(Login),
 }
 
-/// One login.
+/// One GSSAPI authentication of one client.
 pub(super) struct Exchange {
     acceptor: Arc<Acceptor>,
-    /// From the ticket on, which says with which keys it is to be opened.
+    /// Created when the AP-REQ arrives, because the service name in the ticket determines which credential
+    /// the context needs.
     context: Option<ServerCtx>,
     state: State,
 }
 
 impl Exchange {
-    /// Before the first token.
+    /// Creates an exchange that expects the client's first token.
     pub fn new(acceptor: Arc<Acceptor>) -> Exchange {
         Exchange { acceptor, context: None, state: State::Start }
     }
 
-    /// Takes a token. After an error the exchange is over.
+    /// Processes the client's next token. After an error, every further token is rejected.
     pub fn step(&mut self, token: &[u8]) -> Result<Next, AuthError> {
+        // The state stays `Finished` unless a handler succeeds and sets the next one.
         match std::mem::replace(&mut self.state, State::Over) {
             State::Start => self.ticket(token),
             State::Offer(login) if token.is_empty() => self.offer(login),
@@ -156,7 +176,7 @@ impl Exchange {
         }
     }
 
-    /// The AP-REQ: everything about the client is decided here.
+    /// Processes the first token, the AP-REQ. The client's identity is established and checked in this step.
     fn ticket(&mut self, token: &[u8]) -> Result<Next, AuthError> {
         let request = token::ap_req(token).map_err(|what| Refusal::new(Reason::KrbBadToken, what))?;
         let (login, reply) = self.open(&request, token)?;
@@ -165,12 +185,14 @@ impl Exchange {
                 self.state = State::Offer(login);
                 Ok(Next::Reply(reply))
             }
-            // Without mutual authentication there is nothing to wait for.
+            // The client did not request mutual authentication, so there is no AP-REP and the offer follows
+            // at once.
             None => self.offer(login),
         }
     }
 
-    /// Opens the ticket of `request`, which came in `token`; who it is, and the token that proves who we are.
+    /// Has the library verify `token`, of which `request` is the parsed form. Returns the client's identity
+    /// and, if the client requested mutual authentication, the AP-REP.
     pub(super) fn open(
         &mut self,
         request: &ApReq<'_>,
@@ -181,13 +203,16 @@ impl Exchange {
         let held = keytab.as_deref().ok();
         let context = self.context.insert(ServerCtx::new(Some(creds.of(service, &request.service, held))));
         let accepted = context.step(token, None);
+        // The library does not expose the details of a ticket, so decrypt it here as well. The result is used
+        // for error messages, metrics and the expiry time, but not to decide whether the ticket is valid.
         let opened = held.and_then(|keytab| skew::open(request, keytab, service));
         let reply = accepted.map_err(|error| {
             let keytab = keytab.as_deref().map_err(String::as_str);
             let now_ms = clock::wall_ms();
             Case { error, request, keytab, opened: opened.as_ref(), service, now_ms }.explain()
         })?;
-        // A ticket of the client's that it handed over is of no use here.
+        // The server never acts on behalf of a client, so it discards any credential that the client has
+        // delegated.
         drop(context.take_delegated_cred());
         if !context.is_complete() {
             return Err(Refusal::new(Reason::KrbBadToken, "a third message is asked for (DCE style)").into());
@@ -199,7 +224,8 @@ impl Exchange {
         Ok((login, reply.filter(|reply| !reply.is_empty()).map(|reply| reply.to_vec())))
     }
 
-    /// Who it is, for which of our names, and which id that gives.
+    /// Checks the client and service names of an accepted ticket, maps the client to its ACL id, and records
+    /// metrics.
     fn judge(
         &self,
         info: &CtxInfo,
@@ -214,6 +240,8 @@ impl Exchange {
         if info.flags.contains(CtxFlags::GSS_C_ANON_FLAG) {
             return Err(Refusal::new(Reason::NameShape, "an anonymous login").of(client).into());
         }
+        // The credential may cover every key in the keytab, so the library can accept a ticket for another
+        // service.
         if names::primary(&service) != self.acceptor.service {
             return Err(wrong_service(&service, &self.acceptor.service).of(client).into());
         }
@@ -236,7 +264,8 @@ impl Exchange {
         })
     }
 
-    /// Offers the layers, signed and not encrypted.
+    /// Returns the offer of security layers. As RFC 4752 requires, it is integrity-protected but not
+    /// encrypted.
     fn offer(&mut self, login: Login) -> Result<Next, AuthError> {
         let Some(context) = &mut self.context else {
             return Err(sequence("an offer without a ticket", login));
@@ -247,7 +276,8 @@ impl Exchange {
         Ok(Next::Reply(offer.to_vec()))
     }
 
-    /// The client's choice: one byte of layer, three of buffer size, and the id that it asks for.
+    /// Processes the client's last token. It contains the chosen layer (one byte), a maximum message size
+    /// (three bytes) and an optional authorization id.
     fn choice(&mut self, token: &[u8], login: Login) -> Result<Next, AuthError> {
         let refuse = |reason, detail: String| Err(Refusal::new(reason, detail).of(&login.principal).into());
         let plain = match self.context.as_mut().map(|context| unwrap(context, token)) {
@@ -266,15 +296,18 @@ impl Exchange {
     }
 }
 
-/// A client may ask to be called otherwise: by a short name, in another case, as it was before its KDC made the name
-/// canonical. As in ZooKeeper the ticket alone says who it is.
+/// Logs an authorization id that differs from the client's identity.
+///
+/// A client may send its short name, a name in different case, or the name it used before the KDC
+/// canonicalized it. This is not an error. As in ZooKeeper, only the ticket determines the identity.
 fn note_asked(asked: &str, login: &Login) {
     if asked.is_empty() || asked == login.principal || asked == login.id {
         return;
     }
     let asked: String = asked.chars().take(QUOTED_INPUT).collect();
     let (principal, id) = (&login.principal, &login.id);
-    info!(principal, id, ?asked, "a client asks for another id than its ticket gives: the ticket decides");
+    info!(principal, id, ?asked, "a client requested an authorization id that differs from its ticket; using the identity in the \
+         ticket");
 }
 
 fn sequence(what: &str, login: Login) -> AuthError {

@@ -1,4 +1,4 @@
-//! The GSSAPI credentials that tickets are accepted with, and the replay cache that goes with them.
+//! The GSSAPI credentials that the server accepts tickets with, and their replay cache.
 
 use std::ffi::CStr;
 use std::fs::OpenOptions;
@@ -23,20 +23,25 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
 use crate::os::clock;
 
-/// The names of the keytab and the replay cache, as `gss_acquire_cred_from` takes them.
+/// The names of the keytab and the replay cache, as key-value pairs for `gss_acquire_cred_from`.
 type Store = Vec<(&'static CStr, String)>;
 
-/// Who detects that an authenticator is presented twice. No variant leaves replays undetected.
+/// The component that detects replayed authenticators. There is deliberately no variant that disables
+/// detection.
 enum ReplayProtection {
+    /// The Kerberos library uses its own replay cache.
     Library,
+    /// The library's cache is disabled, and `refuse_replay` checks this one. Used with MIT Kerberos before
+    /// 1.18.
     Oxkeeper(Mutex<ReplayCache>),
 }
 
 pub(super) struct Credentials {
     store: Store,
-    /// The keys of `service/<host>` for any host. Unset while the keytab has no such principal.
+    /// A credential for the keys of `service/<host>`, for any host. It is unset until the keytab has such a
+    /// principal.
     hosts: OnceLock<Cred>,
-    /// Every key in the keytab.
+    /// A credential for every key in the keytab.
     all: Cred,
     replays: ReplayProtection,
 }
@@ -55,14 +60,15 @@ impl Credentials {
         let credentials = acquired.map_err(|error| {
             let what =
                 format!("the Kerberos library cannot use the keytab {}: {error}", config.keytab.display());
-            KerberosError::config(what, "check krb5.conf and the keytab: `oxkeeper doctor keytab`")
+            KerberosError::config(what, "check krb5.conf and the keytab with `oxkeeper doctor keytab`")
         })?;
         // The library may look up this host's name in DNS here. Do it now, so that the first client does not wait.
         credentials.of_hosts(service, Some(keytab));
         Ok(credentials)
     }
 
-    /// The outer error concerns the replay cache, and the inner one the keytab.
+    /// Acquires the credentials with a replay cache at `cache`. The outer error means that the replay cache
+    /// is unusable, and the inner one that the library cannot use the keytab.
     fn with_replay_cache(store: Store, cache: &Path) -> Result<Result<Credentials, GssError>, KerberosError> {
         let with_cache = |name: String| [store.as_slice(), &[(c"rcache", name)]].concat();
         check_writable(cache)?;
@@ -71,9 +77,9 @@ impl Credentials {
             Ok(credentials) => return Ok(Ok(credentials)),
             Err(error) => error,
         };
-        // MIT Kerberos has no call that reports its version, so any failure is taken for an unknown cache type. A
-        // fault of the keytab makes the second attempt fail as well.
-        debug!(%error, "the Kerberos library refuses the replay cache type file2: using Oxkeeper's replay cache");
+        // MIT Kerberos has no function that reports its version, so assume that the library is too old to
+        // know the cache type `file2`. If the real problem is the keytab, the second attempt fails as well.
+        debug!(%error, "the Kerberos library rejected the replay cache type file2; using Oxkeeper's own replay cache");
         let clock_skew = Krb5Conf::of_process().clock_skew().max(DEFAULT_CLOCK_SKEW);
         let own = ReplayCache::load(cache, clock_skew).map_err(|error| unusable(cache, &error))?;
         check_writable(own.path())?;
@@ -88,11 +94,13 @@ impl Credentials {
         Ok(Credentials { store, hosts: OnceLock::new(), all, replays })
     }
 
-    /// The credential for a ticket that names the principal `ticket`.
+    /// Returns the credential for accepting a ticket that was issued for the principal `ticket` (without
+    /// realm).
     ///
-    /// Given every key, the library reports the first principal in the keytab whose key fits as the ticket's target,
-    /// and that may be Active Directory's `HOST$`. That credential is therefore used only for a principal without a
-    /// host, which GSSAPI cannot select in any other way.
+    /// With the credential for all keys, the library reports the first keytab principal whose key decrypts
+    /// the ticket as the ticket's target. If keys are shared, that may be Active Directory's `HOST$` instead
+    /// of the service. The credential for `service/<host>` is therefore preferred. The one for all keys is
+    /// needed for a principal without a host, which GSSAPI cannot select in any other way.
     pub fn of(&self, service: &str, ticket: &str, keytab: Option<&Keytab>) -> Cred {
         let without_host = keytab.is_some_and(|keytab| keytab.entries.iter().any(|e| e.name == service));
         if ticket == service && without_host {
@@ -101,7 +109,8 @@ impl Credentials {
         self.of_hosts(service, keytab).unwrap_or(&self.all).clone()
     }
 
-    /// The credential for `service/<host>`, acquired as soon as the keytab has such a principal.
+    /// Returns the credential for `service/<host>`. It is acquired on the first call at which the keytab has
+    /// such a principal.
     fn of_hosts(&self, service: &str, keytab: Option<&Keytab>) -> Option<&Cred> {
         if let Some(hosts) = self.hosts.get() {
             return Some(hosts);
@@ -111,7 +120,10 @@ impl Credentials {
         Some(self.hosts.get_or_init(|| hosts))
     }
 
-    /// Must be called with the encrypted authenticator of every token that the library has accepted.
+    /// Records an authenticator and fails if it has been seen before. Does nothing if the library detects
+    /// replays itself.
+    ///
+    /// This must be called with the encrypted authenticator of every token that the library has accepted.
     pub fn refuse_replay(&self, authenticator: &[u8], client: Option<&str>) -> Result<(), AuthError> {
         let ReplayProtection::Oxkeeper(cache) = &self.replays else { return Ok(()) };
         let of_client = |refusal: Refusal| match client {
@@ -132,8 +144,11 @@ impl Credentials {
     }
 }
 
-/// No client can authenticate without the replay cache, so a fault is reported at start-up. A directory that is
-/// missing is not one: the first start creates it before it serves a client.
+/// Checks that the replay cache can be written. No client can authenticate without it, so a problem should be
+/// reported at startup.
+///
+/// A missing directory is not an error, because the server creates it on its first start, before it serves
+/// any client.
 fn check_writable(cache: &Path) -> Result<(), KerberosError> {
     if cache.parent().is_some_and(|directory| !directory.exists()) {
         return Ok(());

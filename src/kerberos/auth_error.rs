@@ -1,9 +1,12 @@
-//! How a mechanism says no through rsasl: the refusal itself is the error.
+//! Passes authentication failures through rsasl.
+//!
+//! A mechanism reports a failure by wrapping a [`Refusal`] in rsasl's `SessionError`. The code that drives
+//! the session extracts it again with the functions in this module.
 //!
 //! # Invariants
 //!
-//! * A [`Refusal`] that a mechanism raised comes out of the session as it went in.
-//! * Whatever else a session reports is a refusal, too: nothing falls through to a login.
+//! * A [`Refusal`] raised by a mechanism reaches the caller of the session unchanged.
+//! * Every other session error also becomes a refusal. No error leads to a successful authentication.
 
 use std::error::Error;
 use std::fmt;
@@ -14,16 +17,17 @@ use rsasl::prelude::SessionError;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{Refusal, SaslStep};
 
-/// The client is refused.
+/// The peer failed authentication.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refused(pub Refusal);
 
-/// The client cannot be judged: our own fault, or a passing one. The socket is closed without a reply, so that
-/// the client tries again, or another server, instead of giving up for good.
+/// The client could not be authenticated because of a server-side or temporary problem. The server closes the
+/// connection without a reply, so that the client retries, possibly on another server, instead of giving up
+/// permanently.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Broken(pub Refusal);
 
-/// Either of them.
+/// A failed authentication, classified by whether the client is at fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum AuthError {
     /// See [`Refused`].
@@ -64,14 +68,16 @@ macro_rules! mechanism_error {
 }
 mechanism_error!(Refused, Broken);
 
-/// The refusal that a mechanism raised, if the error is one.
+/// Extracts the refusal from a session error. Returns `None` if the error came from rsasl rather than from a
+/// mechanism.
 pub fn of(error: &SessionError) -> Option<Refusal> {
     raised(error).map(|no| match no {
         AuthError::Refused(refusal) | AuthError::Broken(refusal) => refusal,
     })
 }
 
-/// What the server does about a session's error; errors of rsasl itself are tokens out of turn.
+/// Converts a session error into the step that the server takes. Errors from rsasl itself are reported as a
+/// token that is out of sequence.
 pub fn step_of(error: &SessionError) -> SaslStep {
     match raised(error) {
         Some(AuthError::Refused(refusal)) => SaslStep::Refused(refusal),

@@ -1,13 +1,12 @@
-//! From the configuration to what clients may log in with.
+//! Derives the SASL configuration for client connections from the server's settings.
 //!
-//! The server's section of the JAAS file (`sasl.serverconfig`, `Server` unless set) has the login module; where it
-//! says nothing of Kerberos, the keys `kerberos.keytab` and `kerberos.principal` of zoo.cfg say it in fewer words.
+//! The login module is taken from the server's section of the JAAS file (`sasl.serverconfig`, by default
+//! `Server`). If that section does not configure Kerberos, the keys `kerberos.keytab` and
+//! `kerberos.principal` in zoo.cfg can be used instead.
 //!
-//! # Invariants
-//!
-//! * No keytab is read here, and the JAAS file came with the settings; krb5.conf may name the default keytab.
-//! * What is wrong is named with its file and line. A server that demands logins does not start without a way to log
-//!   in.
+//! This module does not open the keytab, and the JAAS file has already been parsed with the settings. It
+//! reads krb5.conf only to find the default keytab. Errors name the file and line. A server that requires
+//! authentication must not start without a mechanism to offer.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,17 +19,19 @@ use super::server::{Digest, Meters, Names, SaslServerConfig};
 use crate::config::Settings;
 use crate::config::jaas::{Jaas, LoginModule, Module, Section};
 
-/// The replay cache in the data directory: it must survive a restart and belong to this server alone.
+/// The file name of the replay cache. It is in the data directory because it must survive a restart and must
+/// not be shared with another server.
 const REPLAY_CACHE: &str = "krb5.rcache2";
-/// The service, unless `kerberos.principal` names another.
+/// The service name that is used if `kerberos.principal` is not set.
 const SERVICE: &str = "zookeeper";
 
-/// What clients may log in with; nothing at all if nothing is configured.
+/// Returns the mechanisms that clients may authenticate with. The result is empty if none is configured.
 ///
 /// # Errors
 ///
-/// [`KerberosError`] of the configuration: a section without login module, without keytab or principal, or none at
-/// all where logins are demanded.
+/// Fails if the JAAS section has no supported login module, lacks a keytab or principal, or has an invalid
+/// user. Also fails if authentication is required but the JAAS file has no such section and `kerberos.keytab`
+/// is not set.
 pub fn of(
     settings: &Settings,
     names: Names,
@@ -49,11 +50,11 @@ pub fn of(
                 Module::Kerberos | Module::IbmKerberos => {
                     config.gssapi = Some(place.gssapi(module, replay_cache)?);
                 }
-                // Further down, for it may stand beside a Kerberos module, too.
+                // Handled below, because a digest module may also appear next to a Kerberos module.
                 Module::Digest => {}
                 Module::Other => {
                     let what = place
-                        .says(module.line, &format!("the login module {} is not built in", module.class));
+                        .says(module.line, &format!("the login module {} is not supported", module.class));
                     return Err(KerberosError::config(what, "use Krb5LoginModule or DigestLoginModule"));
                 }
             }
@@ -74,8 +75,8 @@ pub fn of(
     Ok(config)
 }
 
-/// The principal that this server logs in as, if it has one: who acts in its audit log when it starts and stops,
-/// as `Login.getUserName`.
+/// Returns the server's own principal, if it has one. The audit log records it as the user who starts and
+/// stops the server, like ZooKeeper's `Login.getUserName`.
 pub fn own_principal(settings: &Settings) -> Option<String> {
     let auth = &settings.auth;
     match settings.jaas.as_ref().and_then(|jaas| jaas.section(&auth.sasl_serverconfig)) {
@@ -84,7 +85,7 @@ pub fn own_principal(settings: &Settings) -> Option<String> {
     }
 }
 
-/// Whether sessions without a SASL login are of no use here.
+/// Returns whether clients must authenticate with SASL before they can use a session.
 fn demanded(settings: &Settings) -> bool {
     let auth = &settings.auth;
     let enforced = auth.enforce_auth_schemes.iter().any(|scheme| scheme == "sasl");
@@ -93,18 +94,19 @@ fn demanded(settings: &Settings) -> bool {
 
 fn missing(file: &Path, name: &str, jaas: &Jaas) -> KerberosError {
     let had: Vec<String> = jaas.sections.iter().map(|s| format!("{} (line {})", s.name, s.line)).collect();
-    let had = if had.is_empty() { "no section".to_owned() } else { had.join(", ") };
-    let what = format!("{} has no section {name}, and logins are demanded; it has {had}", file.display());
-    KerberosError::config(what, format!("add a section {name}, or set sasl.serverconfig to one of them"))
+    let had = if had.is_empty() { "no sections".to_owned() } else { had.join(", ") };
+    let what = format!("authentication is required, but {} has no section {name}; it contains {had}", file.display());
+    KerberosError::config(what, format!("add a section named {name}, or set sasl.serverconfig to an existing section"))
 }
 
-/// A section of the JAAS file, for messages about it.
+/// A JAAS section together with the path of its file, so that errors can give the location.
 struct Place<'a> {
     file: &'a Path,
     section: &'a Section,
 }
 
 impl<'a> Place<'a> {
+    /// Prefixes a message with the file, line and section that it refers to.
     fn says(&self, line: usize, what: &str) -> String {
         format!("{}:{line}: section {}: {what}", self.file.display(), self.section.name)
     }
@@ -116,7 +118,7 @@ impl<'a> Place<'a> {
         })
     }
 
-    /// The users of a DigestLoginModule, which alone switches DIGEST-MD5 on.
+    /// Reads the users of a `DigestLoginModule`. DIGEST-MD5 is enabled only if the section has such a module.
     fn digest(&self, module: &LoginModule, settings: &Settings) -> Result<Digest, KerberosError> {
         if digest_md5::forbidden(settings.auth.fips_mode_written) {
             return Ok(Digest::Forbidden);
@@ -136,16 +138,19 @@ impl<'a> Place<'a> {
         let kerberos = module.kerberos().unwrap_or_default();
         let lacks = |what: &str, cure: &str| KerberosError::config(self.says(module.line, what), cure);
         let keytab = keytab_of(&kerberos);
+        // In Java, the principal `*` means any principal in the keytab. That is not supported, because the
+        // service name is derived from the principal.
         let principal = kerberos.principal.filter(|p| p != "*").ok_or_else(|| {
             lacks(
                 "no principal",
-                "add principal=\"zookeeper/host@REALM\"; its first part is the service's name",
+                "add principal=\"zookeeper/host@REALM\"; its first component is the service name",
             )
         })?;
         let keytab = keytab.ok_or_else(|| {
             let cure = match module.module() {
                 Module::IbmKerberos => "add useKeytab=\"file:/path/to/keytab\" and credsType=both",
-                _ => "add useKeyTab=true and keyTab=\"/path/to/keytab\"; a server cannot accept with a ticket cache",
+                _ => "add useKeyTab=true and keyTab=\"/path/to/keytab\"; a ticket cache is not enough to \
+                     authenticate clients",
             };
             lacks("no keytab", cure)
         })?;
@@ -196,7 +201,7 @@ mod tests {
         assert_eq!(named(digest), None);
         let mut plain = Settings::default();
         plain.auth.kerberos_principal = Some("zookeeper/zk1@R".to_owned());
-        assert_eq!(own_principal(&plain), None, "without a keytab nobody logs in");
+        assert_eq!(own_principal(&plain), None, "without a keytab the server has no principal");
         plain.auth.kerberos_keytab = Some(PathBuf::from("/k"));
         assert_eq!(own_principal(&plain).as_deref(), Some("zookeeper/zk1@R"));
     }

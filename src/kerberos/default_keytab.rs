@@ -1,19 +1,17 @@
-//! The keytab of a login module that wants one and names none (`useKeyTab=true` without `keyTab`).
+//! Finds the keytab of a login module that sets `useKeyTab=true` without `keyTab`.
 //!
-//! # Invariants
-//!
-//! * It is the one that Java takes: `default_keytab_name` of krb5.conf, else `krb5.keytab` in the user's home. Where
-//!   neither is there it is that of MIT's programs.
+//! The search order is the same as in Java: `default_keytab_name` in krb5.conf, then `krb5.keytab` in the
+//! user's home directory. If neither applies, the default of the MIT tools is used.
 
 use std::path::{Path, PathBuf};
 
 use super::krb5_conf::Krb5Conf;
 use crate::config::jaas::{Kerberos, path};
 
-/// Where MIT's programs look.
+/// The default keytab of the MIT Kerberos tools.
 const SYSTEM: &str = "/etc/krb5.keytab";
 
-/// The keytab of a login module; `None` if it wants none.
+/// Returns the path of a login module's keytab, or `None` if the module does not use one.
 pub fn keytab_of(module: &Kerberos) -> Option<PathBuf> {
     module.keytab.clone().or_else(|| module.default_keytab.then(default_keytab))
 }
@@ -26,7 +24,8 @@ fn default_keytab() -> PathBuf {
 fn chosen(conf: &Krb5Conf, home: Option<&Path>, exists: &dyn Fn(&Path) -> bool) -> PathBuf {
     let names = conf.first(&["libdefaults", "default_keytab_name"]).unwrap_or_default();
     let named: Vec<PathBuf> = names.split([',', ' ']).filter(|n| !n.is_empty()).map(path).collect();
-    // Of several names the first that is there counts; a single one counts in any case, so that it is what is missed.
+    // Use the first listed file that exists. If none exists, use the last one anyway, so that the resulting
+    // error names the configured file.
     let present = named.iter().find(|path| exists(path)).or(named.last());
     let at_home = || home.map(|home| home.join("krb5.keytab")).filter(|path| exists(path));
     present.cloned().or_else(at_home).unwrap_or_else(|| PathBuf::from(SYSTEM))

@@ -1,17 +1,15 @@
-//! The few constructions of DER that Kerberos messages are made of.
+//! A reader for the subset of DER that Kerberos messages use.
 //!
-//! # Invariants
-//!
-//! * Total: whatever the bytes are, the answer is a value or `None`, and nothing is allocated.
-//! * Lengths are definite and at most four bytes long, as RFC 4120 demands of DER.
+//! It parses untrusted input, so it never panics and never allocates. Malformed input yields `None`. Only
+//! definite lengths are accepted, as RFC 4120 requires, and a length may take at most four bytes.
 
 use crate::types::der;
 
-/// A reader over the elements of one level.
+/// A cursor over consecutive DER elements. Reading an element returns another cursor over its contents.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Der<'a>(pub &'a [u8]);
 
-/// Tags that are looked for.
+/// The DER tags that occur in Kerberos messages.
 pub(super) mod tag {
     pub const INTEGER: u8 = 0x02;
     pub const BIT_STRING: u8 = 0x03;
@@ -20,18 +18,18 @@ pub(super) mod tag {
     pub const GENERAL_STRING: u8 = 0x1b;
     pub const TIME: u8 = 0x18;
     pub const SEQUENCE: u8 = 0x30;
-    /// `[APPLICATION n]`, constructed.
+    /// Returns the tag of a constructed `[APPLICATION n]` element.
     pub const fn application(n: u8) -> u8 {
         0x60 | n
     }
-    /// `[n]`, constructed.
+    /// Returns the tag of a constructed context-specific element, written `[n]` in ASN.1.
     pub const fn context(n: u8) -> u8 {
         0xa0 | n
     }
 }
 
 impl<'a> Der<'a> {
-    /// The next element: its tag and what it holds.
+    /// Reads the next element and returns its tag and contents.
     pub fn element(&mut self) -> Option<(u8, Der<'a>)> {
         let mut reader = der::Der(self.0);
         let element = reader.loose_element().ok()?;
@@ -39,12 +37,12 @@ impl<'a> Der<'a> {
         Some((element.tag, Der(element.value)))
     }
 
-    /// The next element, which must have this tag.
+    /// Reads the next element and returns its contents, or `None` if it has a different tag.
     pub fn expect(&mut self, tag: u8) -> Option<Der<'a>> {
         self.element().filter(|(found, _)| *found == tag).map(|(_, inside)| inside)
     }
 
-    /// The next element if it has this tag; otherwise nothing is taken.
+    /// Reads the next element if it has this tag. Otherwise, no input is consumed.
     pub fn optional(&mut self, tag: u8) -> Option<Der<'a>> {
         let mut ahead = *self;
         let inside = ahead.expect(tag)?;
@@ -52,25 +50,26 @@ impl<'a> Der<'a> {
         Some(inside)
     }
 
-    /// An integer of up to 32 bits, signed or not.
+    /// Reads an INTEGER of up to five bytes, which covers both signed and unsigned 32-bit values.
     pub fn integer(&mut self) -> Option<i64> {
         let digits = self.expect(tag::INTEGER)?.0;
         let (&first, _) = digits.split_first()?;
+        // The encoding is two's complement, so start with the sign extension.
         let start = if first & 0x80 == 0 { 0 } else { -1 };
         (digits.len() <= 5).then(|| digits.iter().fold(start, |n: i64, &b| n << 8 | i64::from(b)))
     }
 
-    /// A string, which Kerberos has as bytes.
+    /// Reads a GeneralString. It is returned as bytes, because Kerberos does not guarantee an encoding.
     pub fn string(&mut self) -> Option<&'a [u8]> {
         self.expect(tag::GENERAL_STRING).map(|inside| inside.0)
     }
 
-    /// A byte string.
+    /// Reads an OCTET STRING.
     pub fn octets(&mut self) -> Option<&'a [u8]> {
         self.expect(tag::OCTETS).map(|inside| inside.0)
     }
 
-    /// A KerberosTime (`YYYYMMDDHHMMSSZ`), seconds of Unix time.
+    /// Reads a `KerberosTime` (`YYYYMMDDHHMMSSZ`) and returns it as seconds since the Unix epoch.
     pub fn time(&mut self) -> Option<i64> {
         let text: &[u8; 15] = self.expect(tag::TIME)?.0.try_into().ok()?;
         let (digits, zone) = text.split_at(14);
@@ -85,8 +84,10 @@ impl<'a> Der<'a> {
     }
 }
 
-/// Days since 1970 of a day of the Gregorian calendar (years that begin in March make leap days the last).
+/// Converts a Gregorian date to the number of days since 1970-01-01.
 fn days(year: i64, month: i64, day: i64) -> i64 {
+    // Count years from March, so that a leap day is the last day of its year. An era is the 400-year cycle of
+    // the calendar, which has 146,097 days. There are 719,468 days from 0000-03-01 to 1970-01-01.
     let year = if month <= 2 { year - 1 } else { year };
     let (era, of_era) = (year.div_euclid(400), year.rem_euclid(400));
     let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;

@@ -1,10 +1,13 @@
-//! What libgssapi refuses, in the words of the operator.
+//! Kerberos setup errors, and the translation of GSSAPI failures into refusals that an operator can act on.
+//!
+//! The library's own messages rarely identify the cause. When no key decrypts a ticket, for example, the
+//! refusal built here shows the ticket's principal, key version and encryption type next to the keys in the
+//! keytab.
 //!
 //! # Invariants
 //!
-//! * Routine errors of GSSAPI are numbers in a field of the major status, not bits; they are compared as numbers.
-//! * A refusal for want of a key names what the ticket was made with beside what the keytab holds.
-//! * What is our own fault, or will pass by itself, is never an AUTHFAILED: clients give up on that for good.
+//! * A server-side or temporary problem is never reported to the client as `AUTHFAILED`, because clients do
+//!   not retry after that error.
 
 use std::fmt;
 
@@ -19,26 +22,26 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
 use crate::error::Culprit;
 
-/// Kerberos cannot be set up.
+/// An error in setting up Kerberos or SASL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KerberosError {
-    /// Who has to act.
+    /// Whether the configuration or Oxkeeper itself is at fault.
     pub culprit: Culprit,
-    /// What is wrong, with names, files and lines.
+    /// A description of the problem, with the relevant names, files and lines.
     pub what: String,
-    /// What to do about it.
+    /// What the operator should do about it.
     pub cure: String,
 }
 
 impl KerberosError {
-    /// The configuration, or a file that it names, is at fault.
+    /// Creates an error caused by the configuration, or by a file that it refers to.
     pub fn config(what: impl Into<String>, cure: impl Into<String>) -> KerberosError {
         KerberosError { culprit: Culprit::Config, what: what.into(), cure: cure.into() }
     }
 
-    /// We are.
+    /// Creates an error caused by a bug in Oxkeeper.
     pub(super) fn bug(what: impl Into<String>) -> KerberosError {
-        KerberosError { culprit: Culprit::Bug, what: what.into(), cure: "report this line".to_owned() }
+        KerberosError { culprit: Culprit::Bug, what: what.into(), cure: "please report this as a bug".to_owned() }
     }
 }
 
@@ -50,14 +53,15 @@ impl fmt::Display for KerberosError {
 
 impl std::error::Error for KerberosError {}
 
-/// Routine errors of GSSAPI (RFC 2744, 3.9.1).
+/// GSSAPI routine errors (RFC 2744, section 3.9.1). They are numbers stored in bits 16 to 23 of the major
+/// status, and must not be tested as bit flags.
 mod routine {
     pub const BAD_MECH: u32 = 1;
     pub const DEFECTIVE_TOKEN: u32 = 9;
     pub const CREDENTIALS_EXPIRED: u32 = 11;
 }
 
-/// Codes of libkrb5 (krb5.h).
+/// Error codes of libkrb5, from `krb5.h`.
 mod krb5 {
     pub const ETYPE_NOSUPP: i32 = -1_765_328_370;
     pub const BAD_INTEGRITY: i32 = -1_765_328_353;
@@ -78,6 +82,8 @@ mod krb5 {
     pub const WRONG_PRINC: i32 = -1_765_328_240;
     pub const PROG_ETYPE_NOSUPP: i32 = -1_765_328_234;
     pub const RC_REPLAY: i32 = -1_765_328_221;
+    /// The range of replay cache errors (`KRB5_RC_*`). It includes `RC_REPLAY`, which must therefore be
+    /// matched first.
     pub const RC: std::ops::RangeInclusive<i32> = -1_765_328_225..=-1_765_328_212;
     pub const KT_NOTFOUND: i32 = -1_765_328_203;
     pub const BAD_ENCTYPE: i32 = -1_765_328_196;
@@ -85,26 +91,28 @@ mod krb5 {
     pub const NOPERM_ETYPE: i32 = -1_765_328_148;
 }
 
-/// Everything that is known about a refused AP-REQ.
+/// Everything that is known about an AP-REQ that the library has rejected.
 pub(super) struct Case<'a> {
-    /// What libgssapi said.
+    /// The error that the library returned.
     pub error: Error,
-    /// What the ticket says in the clear.
+    /// The unencrypted fields of the request.
     pub request: &'a ApReq<'a>,
-    /// The keytab as it is now, or why it cannot be read.
+    /// The current contents of the keytab, or the reason why it cannot be read.
     pub keytab: Result<&'a Keytab, &'a str>,
-    /// What a key of the keytab opened; one of our service, if any of those does.
+    /// The contents of the ticket, if any key in the keytab decrypts it. Keys of this server's service are
+    /// tried first.
     pub opened: Option<&'a Opened>,
-    /// The service that we are.
+    /// This server's service name.
     pub service: &'a str,
-    /// Wall clock, milliseconds.
+    /// The current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
 }
 
 impl Case<'_> {
-    /// The refusal.
+    /// Determines why the request was rejected, and whether the client or the server is at fault.
     pub fn explain(&self) -> AuthError {
         let (major, minor) = (self.error.major.bits(), self.error.minor as i32);
+        // The minor status holds the libkrb5 error code, which is more specific than the routine error.
         let no = match (minor, (major >> 16) & 0xff) {
             (krb5::SKEW, _) => self.skewed().into(),
             (krb5::REPEAT | krb5::RC_REPLAY, _) => self.plain(Reason::KrbReplay).into(),
@@ -130,13 +138,14 @@ impl Case<'_> {
             }
             (krb5::BADMATCH | krb5::BADVERSION | krb5::MSG_TYPE | krb5::MODIFIED | krb5::INAPP_CKSUM, _)
             | (_, routine::BAD_MECH | routine::DEFECTIVE_TOKEN) => self.plain(Reason::KrbBadToken).into(),
-            // Numbers of the operating system: a file could not be opened, read or written.
+            // Small positive codes are `errno` values: the library could not open, read or write a file.
             (1..=200, _) => AuthError::Broken(self.file()),
             _ => match self.keytab {
                 Err(_) => AuthError::Broken(self.file()),
                 Ok(_) => self.plain(Reason::KrbOther).into(),
             },
         };
+        // If the ticket could be decrypted, name the client in the refusal.
         match (no, self.opened) {
             (AuthError::Refused(refusal), Some(opened)) => AuthError::Refused(refusal.of(&opened.client)),
             (AuthError::Broken(refusal), Some(opened)) => AuthError::Broken(refusal.of(&opened.client)),
@@ -144,15 +153,17 @@ impl Case<'_> {
         }
     }
 
-    /// A refusal with the text of the library, which MIT keeps for this thread until its next error.
+    /// Builds a refusal from the library's error message. This must run on the thread that got the error,
+    /// because MIT Kerberos stores the message per thread and only until the next error.
     fn plain(&self, reason: Reason) -> Refusal {
         Refusal::new(reason, format!("{}; ticket {}", self.error, self.ticket()))
     }
 
+    /// Builds the refusal for an I/O error in the library.
     fn file(&self) -> Refusal {
         match self.keytab {
             Err(why) => Refusal::new(Reason::KrbKeytab, why),
-            // The keytab is fine: of our files the library needs one other.
+            // The keytab is readable, and the only other file that the library needs is the replay cache.
             Ok(_) => {
                 let detail = format!("the replay cache cannot be used: {}", self.error);
                 Refusal::new(Reason::KrbOther, detail)
@@ -190,24 +201,26 @@ impl Case<'_> {
         )
     }
 
-    /// No key opened it: the name, the encryption type, the number, or the key itself is another one.
+    /// Explains why the library found no key for the ticket. The mismatch may be in the principal, the
+    /// encryption type, the key version or the key itself.
     fn no_key(&self) -> AuthError {
         let keytab = match self.keytab {
             Ok(keytab) => keytab,
             Err(why) => return AuthError::Broken(Refusal::new(Reason::KrbKeytab, why)),
         };
         match self.opened {
-            // The keytab has its key, but it is the key of another service.
+            // A key in the keytab decrypts the ticket, but it belongs to another service.
             Some(opened) if names::primary(&opened.service) != self.service => {
                 return wrong_service(&opened.service, self.service).into();
             }
-            // Everything opens with a key of ours: the library was told not to use a key of that type.
+            // Both the ticket and the authenticator decrypt correctly, so the library must have skipped the
+            // key because krb5.conf does not permit its encryption type.
             Some(Opened { stamped_ms: Some(_), .. }) => {
                 let detail =
                     format!("a key fits, but krb5.conf does not permit its type; ticket {}", self.ticket());
                 return Refusal::new(Reason::KrbEnctype, detail).into();
             }
-            // The ticket is ours; what came with it was changed on its way.
+            // The ticket decrypts but the authenticator does not, so the token was corrupted in transit.
             Some(_) => return self.plain(Reason::KrbBadToken).into(),
             None => {}
         }
@@ -225,7 +238,8 @@ impl Case<'_> {
         let numbers = || keys.iter().filter(|e| e.enctype == ticket.enctype).map(|e| e.kvno);
         match (ticket.kvno, numbers().max()) {
             (_, None) => Refusal::new(Reason::KrbNoKey, detail).into(),
-            // Our keytab is behind the KDC: the client is not to blame, and will be let in once it is renewed.
+            // The KDC has a newer key than the keytab. The client is not at fault and should keep retrying,
+            // because it will be accepted once the keytab is updated.
             (Some(kvno), Some(newest)) if kvno > newest => {
                 AuthError::Broken(Refusal::new(Reason::KrbNoKey, detail))
             }
@@ -234,7 +248,7 @@ impl Case<'_> {
         }
     }
 
-    /// The ticket as its envelope says: service, key number, encryption type.
+    /// Describes the ticket by its unencrypted fields: service principal, key version and encryption type.
     fn ticket(&self) -> String {
         let service = names::full(&self.request.service, &self.request.realm);
         let kvno = self.request.ticket.kvno.map_or_else(|| "none".to_owned(), |n| n.to_string());
@@ -242,13 +256,14 @@ impl Case<'_> {
     }
 }
 
-/// The ticket is for `ticket`, and we are another service.
+/// Builds the refusal for a ticket that was issued for the principal `ticket`, which does not belong to this
+/// server's `service`.
 pub(super) fn wrong_service(ticket: &str, service: &str) -> Refusal {
     let detail = format!("ticket for {ticket}; this server is the service {service}");
     Refusal::new(Reason::KrbWrongService, detail)
 }
 
-/// The first few of a list.
+/// Formats a list for a message, and abbreviates it if it is long.
 fn listed(items: &[String]) -> String {
     const SHOWN: usize = 6;
     let shown = items.iter().take(SHOWN).map(String::as_str).collect::<Vec<_>>().join(", ");

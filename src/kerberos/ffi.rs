@@ -1,11 +1,13 @@
-//! The calls into MIT's libraries that no crate wraps, and the one variable that they read; those of tickets and
-//! caches are in [`super::krb5_ffi`].
+//! Safe wrappers for the MIT Kerberos functions that the `libgssapi` crate does not provide: acquiring
+//! credentials from a named keytab or cache, and encrypting and decrypting with a raw key. This module also
+//! selects the krb5.conf that the library reads. The wrappers for tickets and ticket caches are in
+//! [`super::krb5_ffi`].
 //!
 //! # Invariants
 //!
-//! * Every `unsafe` block says why it is sound; what leaves this file is safe to use in any order and on any thread.
-//! * Nothing here changes the environment once a second thread exists.
-//! * No pointer of C outlives the call that it was made for, but for credentials, which libgssapi's [`Cred`] owns.
+//! * The functions that this module exports are safe to call in any order and from any thread.
+//! * The environment is modified only while the process has a single thread.
+//! * No C pointer leaves this module, except for credential handles, which are owned by a [`Cred`].
 #![allow(unsafe_code)]
 
 use std::ffi::{CStr, CString, OsStr, c_int, c_uint, c_void};
@@ -24,32 +26,33 @@ use super::krb5_ffi::raw::{
 };
 use super::token::Encrypted;
 
-/// 1.2.840.113554.1.2.2, the Kerberos 5 mechanism.
+/// The object identifier of the Kerberos 5 mechanism, 1.2.840.113554.1.2.2.
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
-/// 1.2.840.113554.1.2.1.4, the names `service@host`.
+/// The object identifier of the name type for `service@host` names, 1.2.840.113554.1.2.1.4.
 const HOST_BASED: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x01\x04";
-/// GSS_S_FAILURE in the field of routine errors.
+/// The major status `GSS_S_FAILURE`.
 const FAILURE: u32 = 13 << 16;
 
-/// What a credential is for.
+/// What a credential will be used for.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Role<'a> {
-    /// Accepting with every key of a keytab.
+    /// Accepting tickets with any key in the keytab.
     Accept,
-    /// Accepting with the keys of one service alone, on whatever host: `zookeeper` means `zookeeper/<host>`.
+    /// Accepting tickets for one service on any host. For example, `zookeeper` selects the keys of
+    /// `zookeeper/<host>`.
     AcceptAs(&'a str),
-    /// Logging in outward with the tickets of a cache.
+    /// Authenticating to a server with the tickets in a cache.
     Initiate,
 }
 
-/// Acquires a credential.
+/// Acquires a Kerberos credential.
 ///
-/// `store` names keytab (`keytab`), replay cache (`rcache`) or ticket cache (`ccache`): what it names is not taken
-/// from the environment.
+/// `store` may name the keytab (`keytab`), the replay cache (`rcache`) and the ticket cache (`ccache`). Each
+/// entry overrides the corresponding environment variable.
 ///
 /// # Errors
 ///
-/// What libgssapi says; a value with a NUL byte in it is a plain failure.
+/// Returns the library's error, or `GSS_S_FAILURE` if a value in `store` contains a NUL byte.
 pub(super) fn credential(role: Role<'_>, store: &[(&'static CStr, String)]) -> Result<Cred, Error> {
     let (usage, service) = match role {
         Role::Accept => (sys::GSS_C_ACCEPT, None),
@@ -69,9 +72,18 @@ pub(super) fn credential(role: Role<'_>, store: &[(&'static CStr, String)]) -> R
     let mut mechanism = sys::gss_OID_desc { length, elements: KERBEROS.as_ptr().cast_mut().cast() };
     let mut mechanisms = sys::gss_OID_set_desc { count: 1, elements: &mut mechanism };
     let (mut minor, mut cred): (u32, sys::gss_cred_id_t) = (0, ptr::null_mut());
-    // SAFETY: every pointer is to a live local of the type that gss_acquire_cred_from (gssapi_ext.h) takes, or
-    // null where it allows null (name, mechanisms and lifetime found). It reads name, store and mechanisms and
-    // copies what it keeps; it writes `minor` and `cred` alone.
+    // SAFETY: The arguments meet the requirements of `gss_acquire_cred_from` (`gssapi_ext.h`):
+    //
+    // * `minor` and `cred` are writable locals, and they are the only memory of ours that the function writes
+    //   to.
+    // * The name is null, which is allowed, or a valid handle owned by `service`, which outlives the call.
+    // * `mechanisms` points to exactly one OID, the local `mechanism`, which points to the static `KERBEROS`
+    //   and has its length. The bytes are only read, despite the `cast_mut`.
+    // * `set.count` is at most `elements.len()`. Each element points to a `'static` C string and to a
+    //   `CString` in `values`. Both vectors outlive the call.
+    // * The last two arguments are optional outputs and may be null.
+    //
+    // The library copies whatever it keeps, so no pointer is used after the call.
     let major = unsafe {
         sys::gss_acquire_cred_from(
             &mut minor,
@@ -88,11 +100,12 @@ pub(super) fn credential(role: Role<'_>, store: &[(&'static CStr, String)]) -> R
     if major != sys::GSS_S_COMPLETE {
         return Err(Error { major: MajorFlags::from_bits_retain(major), minor });
     }
-    // SAFETY: `cred` was made by the call above, nothing else knows it, and it is handed over once.
+    // SAFETY: `Cred::from_c` requires sole ownership of the handle. The successful call above has just
+    // created `cred`, and it is neither stored nor used anywhere else.
     Ok(unsafe { Cred::from_c(cred) })
 }
 
-/// A host-based service name without a host, as a name of GSSAPI.
+/// An owned GSSAPI name for a host-based service. The host is omitted, so that the name matches any host.
 struct ServiceName(sys::gss_name_t);
 
 impl ServiceName {
@@ -102,8 +115,10 @@ impl ServiceName {
         let length = u32::try_from(HOST_BASED.len()).unwrap_or(0);
         let mut kind = sys::gss_OID_desc { length, elements: HOST_BASED.as_ptr().cast_mut().cast() };
         let (mut minor, mut name): (u32, sys::gss_name_t) = (0, ptr::null_mut());
-        // SAFETY: every pointer is to a live local of the type that gss_import_name (gssapi.h) takes. It reads text and
-        // kind, copies what it keeps, and writes `minor` and `name` alone.
+        // SAFETY: `text` points to the bytes of `service` and `kind` to the static `HOST_BASED`, each with
+        // its real length, and both outlive the call. `gss_import_name` only reads these bytes, despite the
+        // `cast_mut`, needs no NUL terminator, and copies what it keeps. It writes only to the locals `minor`
+        // and `name`.
         let major = unsafe { sys::gss_import_name(&mut minor, &mut text, &mut kind, &mut name) };
         if major != sys::GSS_S_COMPLETE {
             return Err(Error { major: MajorFlags::from_bits_retain(major), minor });
@@ -115,28 +130,33 @@ impl ServiceName {
 impl Drop for ServiceName {
     fn drop(&mut self) {
         let mut minor = 0;
-        // SAFETY: the name was made by gss_import_name and is released here alone, once.
+        // SAFETY: `self.0` comes from a successful `gss_import_name` in `new`. `ServiceName` is not `Clone`
+        // and the handle is released nowhere else, so it is released exactly once. `minor` is a writable
+        // local.
         let _ = unsafe { sys::gss_release_name(&mut minor, &mut self.0) };
     }
 }
 
-/// Key usages of RFC 4120, 7.5.1.
+/// Key usage numbers (RFC 4120, section 7.5.1).
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Usage {
-    /// The time stamp that proves a client to its KDC.
+    /// The encrypted timestamp with which a client pre-authenticates to the KDC.
     Timestamp = 1,
     /// The encrypted part of a ticket.
     Ticket = 2,
-    /// The client's part of an AS-REP.
+    /// The encrypted part of an AS-REP.
     AsReply = 3,
     /// The authenticator of an AP-REQ.
     Authenticator = 11,
 }
 
-/// Decrypts with a key; `None` if the key is another one or the bytes were changed.
+/// Decrypts `data` with `key`. Returns `None` if the key is wrong, the data was modified, or the library does
+/// not support the encryption type.
 pub(super) fn decrypt(key: &[u8], usage: Usage, data: &Encrypted<'_>) -> Option<Zeroizing<Vec<u8>>> {
     let magic = 0;
     let length = c_uint::try_from(data.cipher.len()).ok()?;
+    // The plaintext is never longer than the ciphertext. It may contain a session key, so it is zeroed on
+    // drop.
     let mut plain = Zeroizing::new(vec![0; data.cipher.len()]);
     let key = Keyblock {
         magic,
@@ -149,10 +169,16 @@ pub(super) fn decrypt(key: &[u8], usage: Usage, data: &Encrypted<'_>) -> Option<
     let mut output = Data { magic, length, data: plain.as_mut_ptr().cast() };
     CONTEXT.with(|context| {
         let context = context.as_ref()?;
-        // SAFETY: the structures are krb5_keyblock, krb5_enc_data and krb5_data of krb5.h field by field, and point to
-        // slices that live through the call with their true lengths. krb5_c_decrypt reads key and input (its
-        // prototype has both const, their bytes included) and writes at most `output.length` bytes to `output.data`,
-        // which `plain` owns; it then sets the length. The context belongs to this thread alone.
+        // SAFETY: `Keyblock`, `EncData` and `Data` are `#[repr(C)]` equivalents of `krb5_keyblock`,
+        // `krb5_enc_data` and `krb5_data`.
+        //
+        // * `key` and `input` point to the caller's slices, with their real lengths. `krb5_c_decrypt` takes
+        //   both as `const` and only reads the bytes, despite the `cast_mut`.
+        // * `output` points to `plain`, which has `length` bytes and is not otherwise accessed during the
+        //   call. The function writes at most `output.length` bytes and then sets that field to the number
+        //   written.
+        // * The cipher state is optional and may be null.
+        // * The context is valid and thread-local, so no other thread uses it.
         let code = unsafe { krb5_c_decrypt(context.0, &key, usage as i32, ptr::null(), &input, &mut output) };
         (code == 0).then_some(())
     })?;
@@ -160,7 +186,8 @@ pub(super) fn decrypt(key: &[u8], usage: Usage, data: &Encrypted<'_>) -> Option<
     Some(plain)
 }
 
-/// Encrypts with a key; `None` if libkrb5 does not know its type or sees that the key is none of it.
+/// Encrypts `plain` with `key`. Returns `None` if the library does not support the encryption type or the key
+/// is not valid for it.
 pub(super) fn encrypt(enctype: i32, key: &[u8], usage: Usage, plain: &[u8]) -> Option<Vec<u8>> {
     let magic = 0;
     let length = c_uint::try_from(plain.len()).ok()?;
@@ -174,7 +201,8 @@ pub(super) fn encrypt(enctype: i32, key: &[u8], usage: Usage, plain: &[u8]) -> O
     CONTEXT.with(|context| {
         let context = context.as_ref()?;
         let mut size = 0_usize;
-        // SAFETY: the context belongs to this thread alone; the call writes `size` alone.
+        // SAFETY: The context is valid and thread-local, so no other thread uses it. The only other pointer
+        // is to the writable local `size`.
         let code = unsafe { krb5_c_encrypt_length(context.0, enctype, plain.len(), &mut size) };
         if code != 0 {
             return None;
@@ -183,9 +211,16 @@ pub(super) fn encrypt(enctype: i32, key: &[u8], usage: Usage, plain: &[u8]) -> O
         let length = c_uint::try_from(size).ok()?;
         let ciphertext = Data { magic, length, data: cipher.as_mut_ptr().cast() };
         let mut output = EncData { magic, enctype, kvno: 0, ciphertext };
-        // SAFETY: as in `decrypt`: structures of krb5.h over slices that live through the call with their true
-        // lengths. krb5_c_encrypt reads key and input and writes at most `ciphertext.length` bytes, which
-        // `cipher` owns, to `ciphertext.data`; it then sets the length.
+        // SAFETY: `Keyblock`, `Data` and `EncData` are `#[repr(C)]` equivalents of `krb5_keyblock`,
+        // `krb5_data` and `krb5_enc_data`.
+        //
+        // * `key` and `input` point to the caller's slices, with their real lengths. `krb5_c_encrypt` takes
+        //   both as `const` and only reads the bytes, despite the `cast_mut`.
+        // * `output.ciphertext` points to `cipher`, which has `length` bytes and is not otherwise accessed
+        //   during the call. The function writes at most that many bytes and then sets the length to the
+        //   number written.
+        // * The cipher state is optional and may be null.
+        // * The context is valid and thread-local, so no other thread uses it.
         let code = unsafe { krb5_c_encrypt(context.0, &key, usage as i32, ptr::null(), &input, &mut output) };
         if code != 0 {
             return None;
@@ -195,14 +230,16 @@ pub(super) fn encrypt(enctype: i32, key: &[u8], usage: Usage, plain: &[u8]) -> O
     })
 }
 
-/// Makes libkrb5 read this krb5.conf, as Java does with `java.security.krb5.conf`.
+/// Makes libkrb5 read its configuration from `path`. This is the equivalent of Java's
+/// `java.security.krb5.conf`.
 ///
-/// libkrb5 knows no other way than its environment variable for the calls of GSSAPI, so this is for the start of
-/// the process.
+/// For GSSAPI calls, the file can be selected only through the environment variable `KRB5_CONFIG`. Call this
+/// function at startup, before any thread is spawned.
 ///
 /// # Errors
 ///
-/// If other threads exist already: then the environment is left alone.
+/// Fails if the process has more than one thread, or if its threads cannot be counted. The environment is
+/// then unchanged.
 pub fn use_krb5_conf(path: &Path) -> Result<(), KerberosError> {
     if std::env::var_os("KRB5_CONFIG").is_some_and(|chosen| chosen == path) {
         return Ok(());
@@ -212,25 +249,28 @@ pub fn use_krb5_conf(path: &Path) -> Result<(), KerberosError> {
         KerberosError::config(what, "mount /proc, or set KRB5_CONFIG to the same file")
     })?;
     if threads != 1 {
-        let what = format!("krb5.conf cannot be chosen any more: the process has {threads} threads");
+        let what = format!("it is too late to select a krb5.conf: the process already has {threads} threads");
         return Err(KerberosError::bug(what));
     }
-    // SAFETY: changing the environment is sound while no other thread can read it. The kernel has just listed the
-    // threads of this process and there is one, this one; it starts no other between that line and this.
-    #[allow(clippy::disallowed_methods)] // the rule is about threaded processes; this one is not, see above
+    // SAFETY: `set_var` is sound if no other thread accesses the environment at the same time.
+    // `/proc/self/task` has just listed exactly one thread, which must be the current one. Only this thread
+    // could have spawned another since then, and the code in between does not.
+    #[allow(clippy::disallowed_methods)] // the process is single-threaded here
     unsafe {
         std::env::set_var(OsStr::new("KRB5_CONFIG"), path);
     }
     Ok(())
 }
 
-/// A context of libkrb5 that belongs to one thread.
+/// An owned `krb5_context`. The raw pointer makes this type neither `Send` nor `Sync`, so it stays on the
+/// thread that created it.
 struct Context(*mut c_void);
 
 impl Context {
     fn new() -> Option<Context> {
         let mut context = ptr::null_mut();
-        // SAFETY: krb5_init_context writes a pointer to a new context, or leaves it null and returns a code.
+        // SAFETY: `context` is a writable local. `krb5_init_context` stores a new context in it on success,
+        // and leaves it null on failure.
         let code = unsafe { krb5_init_context(&mut context) };
         (code == 0 && !context.is_null()).then_some(Context(context))
     }
@@ -238,13 +278,16 @@ impl Context {
 
 impl Drop for Context {
     fn drop(&mut self) {
-        // SAFETY: the context was made by krb5_init_context and is freed here alone, once.
+        // SAFETY: `self.0` was set by `krb5_init_context` in `new`. The type is not `Clone` and the context
+        // is freed nowhere else, so it is freed exactly once. If initialization failed, `new` drops a wrapper
+        // around a null pointer, which `krb5_free_context` ignores.
         unsafe { krb5_free_context(self.0) }
     }
 }
 
 thread_local! {
-    /// Contexts of libkrb5 must not be shared between threads.
+    /// The context for `encrypt` and `decrypt`, or `None` if it could not be created. Each thread has its
+    /// own, because a libkrb5 context is not thread-safe.
     static CONTEXT: Option<Context> = Context::new();
 }
 

@@ -1,13 +1,13 @@
-//! Keytab files, read for what they hold: whose keys, of which number, type and age.
+//! A parser for keytab files.
 //!
-//! Logins are decided by libkrb5, which reads the file itself. This reader explains refusals, feeds metrics of
-//! key numbers, and is what `oxkeeper doctor keytab` prints.
+//! libkrb5 reads the keytab itself when it authenticates a client. This parser is used to explain refusals,
+//! to export key versions as metrics, and by `oxkeeper doctor keytab`.
 //!
 //! # Invariants
 //!
-//! * Total: a file of any content gives entries or a [`BadKeytab`]; memory is bounded by the file's size,
-//!   which [`crate::limits::KEYTAB_BYTES`] bounds.
-//! * Keys are overwritten when they are dropped, and never printed.
+//! * Parsing never panics: any input yields either a [`Keytab`] or a [`BadKeytab`]. Memory use is
+//!   proportional to the file size, which is limited to [`crate::limits::KEYTAB_BYTES`].
+//! * Keys are zeroed when they are dropped, and are never printed.
 
 use std::fmt;
 use std::fs::File;
@@ -19,48 +19,50 @@ use zeroize::Zeroizing;
 use super::names;
 use crate::limits::KEYTAB_BYTES;
 
-/// Components of a name, at most: real ones have two, and empty ones cost much more memory than file.
+/// The maximum number of components in a principal name. Real names have one or two. The limit is needed
+/// because an empty component takes much more space in memory than in the file.
 const COMPONENTS: u16 = 16;
 
-/// Format 2, big-endian; format 1 was written in the byte order of the machine and is long gone.
+/// The first two bytes of a keytab in format version 2, which is big-endian. Version 1 used the host's byte
+/// order. It is obsolete and not supported.
 const VERSION: [u8; 2] = [5, 2];
 
-/// What a keytab holds.
+/// The contents of a keytab.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keytab {
-    /// Its keys in the order of the file.
+    /// The keys, in file order.
     pub entries: Vec<Entry>,
-    /// Entries that were deleted and left a hole.
+    /// The number of gaps left in the file by deleted entries.
     pub holes: usize,
 }
 
 /// One key of one principal.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Name without realm, as krb5 prints it.
+    /// The principal name without the realm, escaped as libkrb5 prints it.
     pub name: String,
     pub realm: String,
-    /// When the key was written, seconds of Unix time.
+    /// When the entry was written, in seconds since the Unix epoch.
     pub written: u32,
-    /// Key number.
+    /// The key version number.
     pub kvno: u32,
-    /// Encryption type.
+    /// The encryption type. See [`enctype_name`].
     pub enctype: i32,
     pub(super) key: Zeroizing<Vec<u8>>,
 }
 
 impl Entry {
-    /// Name and realm.
+    /// Returns the full principal, `name@REALM`.
     pub fn principal(&self) -> String {
         names::full(&self.name, &self.realm)
     }
 
-    /// The first component of the name: the service.
+    /// Returns the first component of the name. For a service principal, this is the service name.
     pub fn primary(&self) -> &str {
         names::primary(&self.name)
     }
 
-    /// Length of the key, bytes.
+    /// Returns the length of the key in bytes.
     pub fn key_length(&self) -> usize {
         self.key.len()
     }
@@ -72,12 +74,12 @@ impl fmt::Debug for Entry {
     }
 }
 
-/// Where and why bytes are no keytab.
+/// An error in parsing a keytab.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadKeytab {
-    /// Offset of the entry, or of the file's beginning.
+    /// The byte offset of the invalid entry, or 0 if the error concerns the file as a whole.
     pub at: usize,
-    /// What is wrong.
+    /// A description of the problem.
     pub what: &'static str,
 }
 
@@ -87,12 +89,12 @@ impl fmt::Display for BadKeytab {
     }
 }
 
-/// Why a keytab file cannot be used.
+/// An error in loading a keytab file.
 #[derive(Debug)]
 pub enum KeytabError {
-    /// It cannot be read.
+    /// The file cannot be read.
     Io(io::Error),
-    /// It is something else.
+    /// The file is not a valid keytab.
     Bad(BadKeytab),
 }
 
@@ -108,18 +110,20 @@ impl fmt::Display for KeytabError {
 impl std::error::Error for KeytabError {}
 
 impl Keytab {
-    /// Keys of one encryption type.
+    /// Returns the keys that have the given encryption type.
     pub fn of_type(&self, enctype: i32) -> impl Iterator<Item = &Entry> {
         self.entries.iter().filter(move |e| e.enctype == enctype)
     }
 
-    /// Keys of one service, whatever its host.
+    /// Returns the keys of the given service, for any host.
     pub fn of_service<'a>(&'a self, primary: &'a str) -> impl Iterator<Item = &'a Entry> {
         self.entries.iter().filter(move |e| e.primary() == primary)
     }
 
-    /// A key of a principal, written with or without its realm. Where none is spelled so, one that differs in case alone:
-    /// Java and Active Directory do not tell them apart.
+    /// Finds a key of `principal`, which may be given with or without its realm.
+    ///
+    /// If there is no exact match, case is ignored, because Java and Active Directory do not distinguish
+    /// names by case.
     pub fn named(&self, principal: &str) -> Option<&Entry> {
         let realm = principal.contains('@');
         let name = |e: &Entry| if realm { e.principal() } else { e.name.clone() };
@@ -127,7 +131,7 @@ impl Keytab {
         spelled.or_else(|| self.entries.iter().find(|e| name(e).eq_ignore_ascii_case(principal)))
     }
 
-    /// Other principals that have a key of this one.
+    /// Returns the other principals that have a key in common with `principal`.
     pub fn sharing(&self, principal: &str) -> Vec<String> {
         let own: Vec<&Entry> = self.entries.iter().filter(|e| e.principal() == principal).collect();
         let shares = |e: &Entry| own.iter().any(|o| (o.enctype, &o.key) == (e.enctype, &e.key));
@@ -138,7 +142,7 @@ impl Keytab {
         names
     }
 
-    /// The principals, each once, in the order of the file.
+    /// Returns the distinct principals, in file order.
     pub fn principals(&self) -> Vec<String> {
         let mut names = Vec::new();
         for name in self.entries.iter().map(Entry::principal) {
@@ -150,24 +154,25 @@ impl Keytab {
     }
 }
 
-/// Reads a keytab file.
+/// Reads and parses a keytab file.
 ///
 /// # Errors
 ///
-/// [`KeytabError`].
+/// Fails if the file cannot be read or is not a valid keytab.
 pub fn read(path: &Path) -> Result<Keytab, KeytabError> {
     let mut bytes = Zeroizing::new(Vec::new());
     let file = File::open(path).map_err(KeytabError::Io)?;
     let limit = u64::try_from(KEYTAB_BYTES).unwrap_or(u64::MAX);
+    // Read one byte more than the limit, so that `parse` can detect an oversized file.
     file.take(limit.saturating_add(1)).read_to_end(&mut bytes).map_err(KeytabError::Io)?;
     parse(&bytes).map_err(KeytabError::Bad)
 }
 
-/// Reads the bytes of a keytab file.
+/// Parses the contents of a keytab file.
 ///
 /// # Errors
 ///
-/// [`BadKeytab`].
+/// Fails if `bytes` is too long or is not a valid keytab.
 pub fn parse(bytes: &[u8]) -> Result<Keytab, BadKeytab> {
     let bad = |at, what| Err(BadKeytab { at, what });
     if bytes.len() > KEYTAB_BYTES {
@@ -186,13 +191,14 @@ pub fn parse(bytes: &[u8]) -> Result<Keytab, BadKeytab> {
             return bad(at, "a length that is cut off");
         };
         let length = usize::try_from(size.unsigned_abs()).unwrap_or(usize::MAX);
-        // libkrb5 takes a length of nothing for the end.
+        // libkrb5 treats a length of zero as the end of the keytab.
         if length == 0 {
             break;
         }
         let Some(inside) = input.bytes(length) else {
             return bad(at, "an entry that is cut off");
         };
+        // A negative length marks the space of a deleted entry.
         if size < 0 {
             keytab.holes += 1;
             continue;
@@ -220,12 +226,14 @@ fn entry(mut input: Input<'_>) -> Option<Entry> {
     let [short] = input.take()?;
     let enctype = i32::from(i16::from_be_bytes(input.take()?));
     let key = Zeroizing::new(input.counted()?.to_vec());
-    // Eight bits were too few: a longer number may follow.
+    // The original key version field has only 8 bits. Newer writers append a 32-bit version, which takes
+    // precedence unless it is zero.
     let long = input.take().map_or(0, u32::from_be_bytes);
     let kvno = if long == 0 { u32::from(short) } else { long };
     Some(Entry { name: names::join(&name), realm, written, kvno, enctype, key })
 }
 
+/// The part of a keytab that has not been parsed yet.
 struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
@@ -239,13 +247,14 @@ impl<'a> Input<'a> {
         self.bytes(N)?.try_into().ok()
     }
 
+    /// Reads a byte string that is preceded by its 16-bit length.
     fn counted(&mut self) -> Option<&'a [u8]> {
         let length = u16::from_be_bytes(self.take()?);
         self.bytes(usize::from(length))
     }
 }
 
-/// Name of an encryption type as MIT's tools print it.
+/// Returns the name of an encryption type, as the MIT tools print it.
 pub fn enctype_name(enctype: i32) -> String {
     let name = match enctype {
         1 => "des-cbc-crc",

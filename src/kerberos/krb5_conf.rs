@@ -1,12 +1,15 @@
-//! krb5.conf, as far as it explains where a login goes: realms, KDCs, time and encryption types.
+//! A parser for krb5.conf.
 //!
-//! Logins are made by libkrb5, which reads the file itself. This reader tells the operator what it says.
+//! libkrb5 reads the file itself when it authenticates. Oxkeeper uses this parser to look up realms, KDCs,
+//! the clock skew and encryption types, mostly in order to explain the configuration to an operator. As in
+//! MIT's documentation, a `name = value` line is called a *relation*.
 //!
 //! # Invariants
 //!
-//! * Total: any text gives relations and complaints; a file, its includes and their depth are bounded by
-//!   [`KRB5_CONF_BYTES`] and [`KRB5_CONF_FILES`].
-//! * Of several relations of one name the first counts, as in libkrb5.
+//! * Parsing never fails. Syntax errors and unreadable files are collected in a list of problems.
+//! * At most [`KRB5_CONF_FILES`] files are read, including those reached through `include`, and at most
+//!   [`KRB5_CONF_BYTES`] bytes of each.
+//! * If a relation appears more than once, the first value wins, as in libkrb5.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -14,25 +17,26 @@ use std::path::{Path, PathBuf};
 
 use crate::limits::{KRB5_CONF_BYTES, KRB5_CONF_FILES};
 
-/// Where libkrb5 looks when nothing else is said.
+/// The file that libkrb5 reads if `KRB5_CONFIG` is not set.
 pub const DEFAULT_PATH: &str = "/etc/krb5.conf";
 
-/// `clockskew` unless krb5.conf sets it, in seconds.
+/// The default value of `clockskew`, in seconds.
 pub const DEFAULT_CLOCK_SKEW: i64 = 300;
 
-/// What the files say.
+/// The merged contents of one or more krb5.conf files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Krb5Conf {
-    /// Files that were read, in their order.
+    /// The files that were read, in order.
     pub files: Vec<PathBuf>,
-    /// What is wrong with them, with file and line.
+    /// Syntax errors and read errors, each with its file and, where known, its line.
     pub complaints: Vec<String>,
-    /// Section, subsections and name; value.
+    /// The path of each relation (section, subsections and name) and its value.
     relations: Vec<(Vec<String>, String)>,
 }
 
 impl Krb5Conf {
-    /// Reads files, each with what it includes; what cannot be read is a complaint.
+    /// Reads the given files and everything that they include. A file that cannot be read is recorded in
+    /// `problems`.
     pub fn read(paths: &[PathBuf]) -> Krb5Conf {
         let mut conf = Krb5Conf::default();
         for path in paths {
@@ -41,7 +45,8 @@ impl Krb5Conf {
         conf
     }
 
-    /// What libkrb5 reads in this process: the files of `KRB5_CONFIG`, or `/etc/krb5.conf`.
+    /// Reads the same files as libkrb5 does in this process: those listed in `KRB5_CONFIG`, or else
+    /// `/etc/krb5.conf`.
     pub fn of_process() -> Krb5Conf {
         match std::env::var_os("KRB5_CONFIG").filter(|files| !files.is_empty()) {
             Some(files) => Krb5Conf::read(&std::env::split_paths(&files).collect::<Vec<_>>()),
@@ -49,28 +54,28 @@ impl Krb5Conf {
         }
     }
 
-    /// The value of a relation, by its path: `["libdefaults", "default_realm"]`.
+    /// Returns the first value of the relation at `path`, such as `["libdefaults", "default_realm"]`.
     pub fn first(&self, path: &[&str]) -> Option<&str> {
         self.relations.iter().find(|(at, _)| at == path).map(|(_, value)| value.as_str())
     }
 
-    /// The difference between clocks that Kerberos tolerates, in seconds.
+    /// Returns the maximum difference between clocks that Kerberos tolerates, in seconds.
     pub fn clock_skew(&self) -> i64 {
         let configured = self.first(&["libdefaults", "clockskew"]).and_then(|text| text.parse().ok());
         configured.unwrap_or(DEFAULT_CLOCK_SKEW)
     }
 
-    /// All values of a relation.
+    /// Returns all values of the relation at `path`.
     pub fn all<'a>(&'a self, path: &'a [&str]) -> impl Iterator<Item = &'a str> {
         self.relations.iter().filter(move |(at, _)| at == path).map(|(_, value)| value.as_str())
     }
 
-    /// `default_realm`.
+    /// Returns `default_realm` from `[libdefaults]`.
     pub fn default_realm(&self) -> Option<&str> {
         self.first(&["libdefaults", "default_realm"])
     }
 
-    /// The names of `[realms]`, each once.
+    /// Returns the distinct realms in the `[realms]` section.
     pub fn realms(&self) -> Vec<&str> {
         let mut names = Vec::new();
         for (at, _) in &self.relations {
@@ -84,7 +89,7 @@ impl Krb5Conf {
         names
     }
 
-    /// Every realm that is named: the default one, those of `[realms]`, and those of hosts; each once.
+    /// Returns the distinct realms named by `default_realm`, `[realms]` and `[domain_realm]`.
     pub fn known_realms(&self) -> Vec<&str> {
         let of_hosts =
             self.relations.iter().filter(|(at, _)| at.first().is_some_and(|s| s == "domain_realm"));
@@ -98,20 +103,21 @@ impl Krb5Conf {
         names
     }
 
-    /// A switch of `[libdefaults]`.
+    /// Returns a boolean setting from `[libdefaults]`, or `default` if it is not set.
     pub fn switch(&self, name: &str, default: bool) -> bool {
         self.first(&["libdefaults", name]).map_or(default, |value| {
             matches!(value.to_ascii_lowercase().as_str(), "true" | "t" | "yes" | "y" | "on" | "1")
         })
     }
 
-    /// `dns_canonicalize_hostname = fallback`: a host's canonical name counts where the KDC does not know the typed one.
+    /// Returns whether `dns_canonicalize_hostname` is `fallback`. In that mode, libkrb5 first tries a host
+    /// name as given, and uses the canonical name only if the KDC does not know that principal.
     pub fn canonicalizes_as_fallback(&self) -> bool {
         let value = self.first(&["libdefaults", "dns_canonicalize_hostname"]);
         value.is_some_and(|value| value.eq_ignore_ascii_case("fallback"))
     }
 
-    /// The realm that `[domain_realm]` gives a host, or the default realm.
+    /// Returns the realm that `[domain_realm]` maps a host to, or else the default realm.
     pub fn realm_of(&self, host: &str) -> Option<&str> {
         let host = host.to_ascii_lowercase();
         let mut name = host.as_str();
@@ -119,7 +125,7 @@ impl Krb5Conf {
             if let Some(realm) = self.first(&["domain_realm", name]) {
                 return Some(realm);
             }
-            // A name, then its domain with the dot, then without.
+            // Try ever shorter suffixes: `a.example.com`, `.example.com`, `example.com`, `.com`, `com`.
             name = match name.strip_prefix('.') {
                 Some(bare) => bare,
                 None => match name.find('.') {
@@ -132,7 +138,7 @@ impl Krb5Conf {
 
     fn file(&mut self, path: &Path) {
         if self.files.len() == KRB5_CONF_FILES {
-            let what = format!("{}: not read, more than {KRB5_CONF_FILES} files", path.display());
+            let what = format!("{}: not read, because the configuration has more than {KRB5_CONF_FILES} files", path.display());
             return self.complaints.push(what);
         }
         let mut bytes = Vec::new();
@@ -146,8 +152,10 @@ impl Krb5Conf {
     }
 
     fn text(&mut self, file: &Path, text: &str) {
+        // The current section, followed by the subsections that are open.
         let mut at: Vec<String> = Vec::new();
-        // A name whose brace stands on a line of its own.
+        // The name from a preceding `name =` line that had no value. It starts a subsection if the next line
+        // is `{`.
         let mut unopened: Option<String> = None;
         for (n, line) in text.lines().enumerate() {
             let line = line.trim();
@@ -161,17 +169,17 @@ impl Krb5Conf {
                     at.push(name);
                     continue;
                 }
-                complain(&format!("{name} has neither a value nor a {{"));
+                complain(&format!("{name} is followed by neither a value nor an opening brace {{"));
             }
             if let Some(name) = line.strip_prefix('[') {
                 let Some((name, _)) = name.split_once(']') else {
-                    complain("no closing ]");
+                    complain("the section name has no closing ]");
                     continue;
                 };
                 at = vec![name.to_owned()];
             } else if line.starts_with('}') {
                 if at.len() < 2 {
-                    complain("a } without its {");
+                    complain("a } has no matching {");
                 } else {
                     at.pop();
                 }
@@ -188,7 +196,8 @@ impl Krb5Conf {
             } else if let Some(rest) = directive(line, "include") {
                 self.file(Path::new(rest));
             } else if let Some((name, value)) = line.split_once('=') {
-                // A star behind a name only ends the search in later files.
+                // A `*` after the name only tells libkrb5 not to search later files, so it is not part of the
+                // name.
                 let name = name.trim().trim_end_matches('*').to_owned();
                 match value.trim() {
                     "{" => at.push(name),
@@ -202,17 +211,19 @@ impl Krb5Conf {
                     }
                 }
             } else if !line.starts_with("module ") {
-                complain("neither a section nor name = value");
+                complain("the line is neither a section header nor of the form name = value");
             }
         }
     }
 }
 
+/// Returns the argument if `line` is the directive `name`, such as `include <path>`.
 fn directive<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.strip_prefix(name).filter(|rest| rest.starts_with([' ', '\t'])).map(str::trim)
 }
 
-/// Files of an included directory that libkrb5 takes: plain names, or names that end in `.conf`.
+/// Returns whether libkrb5 reads this file from an `includedir` directory. The name must either consist of
+/// letters, digits, dashes and underscores, or end in `.conf` and not start with a dot.
 fn included(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));

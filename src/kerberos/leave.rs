@@ -1,26 +1,24 @@
-//! The end of the process, past the exit handlers of the Kerberos library.
+//! Exits the process without running the exit handlers of the Kerberos library.
 //!
-//! MIT's library destroys its locks when the process exits. A thread that lets a context go at that moment finds
-//! a lock gone, and the library aborts: a command that had done its work would end by a signal.
-//!
-//! # Invariants
-//!
-//! * What was printed has left before.
+//! MIT Kerberos destroys its global locks in an exit handler. If another thread frees a context at that
+//! moment, it uses a destroyed lock and the library aborts. A command that had succeeded would then be killed
+//! by a signal.
 
 #![allow(unsafe_code)]
 
 use std::io::Write;
 
 unsafe extern "C" {
-    /// `_exit` of POSIX.
+    /// POSIX `_exit`.
     fn _exit(status: i32) -> !;
 }
 
-/// Ends the process with this code; no exit handler of a library runs.
+/// Flushes stdout and stderr, then exits with status `code` without running any exit handlers.
 pub fn leave(code: u8) -> ! {
-    // A reader that went away changes nothing about the code.
+    // A failed flush, for example to a closed pipe, must not change the exit status.
     let _ = std::io::stdout().flush();
     let _ = std::io::stderr().flush();
-    // SAFETY: it takes any number, touches no memory of ours, and does not return.
+    // SAFETY: The declaration above matches POSIX `void _exit(int)`. The function has no preconditions: it
+    // accepts any status, accesses no Rust memory and never returns.
     unsafe { _exit(i32::from(code)) }
 }

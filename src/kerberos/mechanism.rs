@@ -1,10 +1,12 @@
-//! GSSAPI, the server's side, as a mechanism of rsasl.
+//! Adapts the server side of GSSAPI to rsasl's mechanism interface.
 //!
-//! rsasl's own knows neither an authorization id nor the client's name, and cannot be told the keytab.
+//! rsasl's built-in GSSAPI mechanism is not used, because it exposes neither the client's name nor the
+//! authorization id, and cannot be given a keytab.
 //!
 //! # Invariants
 //!
-//! * rsasl's `validate` is called once, and only after everything was proven.
+//! * rsasl's `validate` callback is called exactly once per successful exchange, after all checks have
+//!   passed.
 
 use std::io::Write;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,7 +19,7 @@ use rsasl::registry::Side;
 use super::acceptor::{Acceptor, Exchange, Next};
 use crate::auth::sasl::Login;
 
-/// The property by which a session asks for the server's acceptor.
+/// The rsasl property through which the mechanism obtains the server's `Acceptor`.
 pub(super) struct Accepting;
 
 impl SizedProperty<'_> for Accepting {
@@ -25,18 +27,19 @@ impl SizedProperty<'_> for Accepting {
     const DESCRIPTION: &'static str = "the acceptor of the server's keytab";
 }
 
-/// The property by which a session tells who logged in.
+/// The rsasl property through which the mechanism reports the authenticated client.
 pub(super) struct Proven;
 
 impl SizedProperty<'_> for Proven {
     type Value = Login;
-    const DESCRIPTION: &'static str = "who logged in, and as whom";
+    const DESCRIPTION: &'static str = "the authenticated principal and its id";
 }
 
-/// The mechanism's name.
+/// The SASL name of the mechanism.
 pub(super) const NAME: &Mechname = Mechname::const_new_unchecked(b"GSSAPI");
 
-/// The server's side; clients register one of their own.
+/// The server side of the mechanism. The client side is defined separately, in `initiator::mechanism`.
+/// `Side::Client` means that the client sends the first token.
 pub(super) const GSSAPI: Mechanism = Mechanism::build(
     NAME,
     300,
@@ -47,8 +50,10 @@ pub(super) const GSSAPI: Mechanism = Mechanism::build(
     |_| true,
 );
 
-/// An exchange that begins with its first token. rsasl wants mechanisms to be shared between threads, a context of
-/// GSSAPI must not be: the lock is never contended.
+/// The mechanism's state. The exchange is created when the first token arrives.
+///
+/// rsasl requires a mechanism to be `Sync`, and a GSSAPI context is not. The mutex exists only to satisfy
+/// that bound and is never locked.
 #[derive(Default)]
 struct Server(Option<Mutex<Exchange>>);
 

@@ -1,13 +1,22 @@
-//! Kerberos and SASL: the one room with foreign code.
+//! Kerberos and SASL authentication, for clients and between ensemble members.
 //!
-//! The core sees tokens and results; everything that talks to MIT's libraries, to keytabs and to replay caches is
-//! here. [`server`] takes the tokens of clients on threads of [`pool`].
+//! All code that uses the MIT Kerberos libraries, keytabs or replay caches is in this module. The rest of the
+//! server handles only opaque tokens and the results of authentication.
+//!
+//! * [`server`] authenticates clients, on the threads of [`pool`]. [`spnego`] does the same for HTTP
+//!   requests.
+//! * [`initiator`] authenticates this process to a server, with tickets that [`tickets`] keeps valid.
+//! * [`quorum`] authenticates ensemble members to each other.
+//! * [`digest_md5`] implements the password-based SASL mechanism.
+//! * [`kdc`], [`keytab`] and [`krb5_conf`] inspect a Kerberos setup, mainly for `oxkeeper doctor`.
 //!
 //! # Invariants
 //!
-//! * `unsafe` is in the FFI files alone, each block with its reason.
-//! * The environment of the running server is never changed; keytabs and caches are named to the library directly.
-//! * Nothing here lets anybody in because something went wrong.
+//! * This is the only module of the crate that contains `unsafe` code. It is confined to `ffi`, `krb5_ffi`,
+//!   `leave` and `resolver`, and every block has a `SAFETY` comment.
+//! * The environment of a running server is never modified. The names of keytabs and caches are passed to the
+//!   library as arguments.
+//! * Authentication fails closed: no error results in a client being accepted.
 
 mod acceptor;
 mod acceptor_credentials;

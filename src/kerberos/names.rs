@@ -1,18 +1,18 @@
-//! How Kerberos names are written: `name/host@REALM`, with backslashes before what would mislead.
+//! Formats and validates Kerberos principal names, such as `name/host@REALM`.
 //!
-//! # Invariants
-//!
-//! * [`text`] and [`join`] write a name as libkrb5 prints it, so that two different names never look alike.
+//! Separators and some control characters inside a component are escaped with a backslash, as libkrb5 does.
+//! This keeps different principals from having the same text form.
 
 use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
 
-/// Bytes of a name as text; bytes that are no UTF-8 are replaced.
+/// Converts a name to text, replacing invalid UTF-8.
 pub(super) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// One component or realm, escaped as libkrb5 does.
+/// Escapes a name component, or a realm if `realm` is true, as libkrb5 does. A slash in a realm is not
+/// escaped.
 fn escaped(component: &str, realm: bool) -> String {
     let mut out = String::with_capacity(component.len());
     for c in component.chars() {
@@ -29,28 +29,28 @@ fn escaped(component: &str, realm: bool) -> String {
     out
 }
 
-/// Components with slashes between them.
+/// Escapes the components and joins them with slashes.
 pub(super) fn join(components: &[String]) -> String {
     let parts: Vec<String> = components.iter().map(|c| escaped(c, false)).collect();
     parts.join("/")
 }
 
-/// The whole name.
+/// Appends the realm to a name that is already escaped.
 pub(super) fn full(name: &str, realm: &str) -> String {
     format!("{name}@{}", escaped(realm, true))
 }
 
-/// The first component of a name as [`join`] wrote it.
+/// Returns the first component of a formatted name.
 pub(super) fn primary(name: &str) -> &str {
     name.split(['/', '@']).next().unwrap_or(name)
 }
 
-/// A proven name, if it has one of the shapes that an identity may have: `name@REALM` or `name/host@REALM`,
-/// without anything that had to be escaped.
+/// Checks that an authenticated principal can be used as an identity. It must have the form `name@REALM` or
+/// `name/host@REALM`, and must not contain escaped characters.
 ///
 /// # Errors
 ///
-/// [`Reason::NameShape`].
+/// Returns a refusal with [`Reason::NameShape`] for any other name.
 pub(super) fn identity(proven: &[u8]) -> Result<&str, Refusal> {
     let shape = |who: &str, what: &str| Err(Refusal::new(Reason::NameShape, what).of(who));
     let Ok(name) = std::str::from_utf8(proven) else {
@@ -65,6 +65,7 @@ pub(super) fn identity(proven: &[u8]) -> Result<&str, Refusal> {
     if realm.is_empty() || realm.contains('@') {
         return shape(name, "the name has not exactly one realm");
     }
+    // RFC 6111 reserves these names. They include the anonymous principal.
     if name.starts_with("WELLKNOWN/") {
         return shape(name, "an anonymous or otherwise reserved name");
     }

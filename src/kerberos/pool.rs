@@ -1,12 +1,17 @@
-//! The threads on which logins are computed: few, with a short queue.
+//! The thread pool that processes SASL tokens.
+//!
+//! Authentication reads files and uses far more CPU time than a normal request, so it never runs on a thread
+//! that serves connections. The pool has two queues, called lanes. Tokens from addresses with many failed
+//! authentications go to the slow lane, and all others to the normal lane.
 //!
 //! # Invariants
 //!
-//! * A login never runs on a thread that serves connections.
-//! * The queues are bounded: a storm of logins is turned away at once instead of being kept in memory.
-//! * What comes by the slow lane has one thread of its own, which rests as long as it works: it never keeps the usual
-//!   lane waiting, and costs half a processor at the most.
-//! * Where processors are short, those who are logged in come first: threads of logins are nicer than all others.
+//! * Both queues are bounded. When one is full, further jobs are rejected immediately instead of accumulating
+//!   in memory.
+//! * The slow lane has one dedicated thread, which sleeps after each job for as long as the job took. It
+//!   therefore never delays the normal lane, and uses at most half a CPU.
+//! * The threads run at a lower priority than the rest of the server, so clients that are already
+//!   authenticated come first when CPU time is scarce.
 
 use std::fmt;
 use std::io;
@@ -17,30 +22,32 @@ use std::time::Instant;
 
 use crate::limits::{GSS_QUEUE, GSS_SLOW_QUEUE, GSS_THREADS, LOGIN_NICENESS, SLOW_LOGIN_NICENESS};
 
-/// One step of a login.
+/// One step of an authentication.
 pub type Job = Box<dyn FnOnce() + Send>;
 
-/// By which way a step comes to its thread.
+/// The queue that a job is submitted to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
-    /// Everybody's.
+    /// The default queue.
     Usual,
-    /// That of addresses whose logins are refused again and again.
+    /// The queue for addresses that repeatedly fail authentication.
     Slow,
 }
 
-/// The queue is full.
+/// The error returned when a queue is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Busy;
 
 impl fmt::Display for Busy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "too many logins are waiting already")
+        write!(f, "too many authentications are already queued")
     }
 }
 
-/// The threads and their queues. Dropped, it finishes what is in the queues and ends its threads.
+/// The authentication threads and their queues. Dropping the pool waits until all queued jobs have run and
+/// the threads have exited.
 pub struct GssThreads {
+    /// `None` only while the pool is being dropped.
     queues: Option<Queues>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -51,11 +58,12 @@ struct Queues {
 }
 
 impl GssThreads {
-    /// As many threads as the machine has processors, at most [`GSS_THREADS`], and the one of the slow lane.
+    /// Starts one thread per CPU, up to [`GSS_THREADS`], for the normal lane, and one thread for the slow
+    /// lane.
     ///
     /// # Errors
     ///
-    /// If the system gives no thread.
+    /// Fails if a thread cannot be spawned.
     pub fn start() -> io::Result<GssThreads> {
         let processors = thread::available_parallelism().map_or(1, usize::from);
         GssThreads::with(processors.min(GSS_THREADS), GSS_QUEUE, GSS_SLOW_QUEUE)
@@ -82,11 +90,11 @@ impl GssThreads {
         Ok(GssThreads { queues: Some(Queues { usual, slow }), threads })
     }
 
-    /// Has `job` run on a thread of its lane.
+    /// Queues `job` in the given lane, without blocking.
     ///
     /// # Errors
     ///
-    /// [`Busy`]; the job is dropped then.
+    /// Fails if the queue is full. The job is then dropped.
     pub fn submit(&self, lane: Lane, job: Job) -> Result<(), Busy> {
         let queues = self.queues.as_ref().ok_or(Busy)?;
         let queue = match lane {
@@ -99,15 +107,17 @@ impl GssThreads {
 
 impl Drop for GssThreads {
     fn drop(&mut self) {
+        // Dropping the senders makes each thread exit once its queue is empty.
         self.queues = None;
         for thread in self.threads.drain(..) {
-            // A thread that panicked has told so already.
+            // If the thread panicked, the panic has already been reported.
             let _ = thread.join();
         }
     }
 }
 
-/// Makes the calling thread (on Linux niceness is a thread's) nicer. Where that is refused, it is as before.
+/// Raises the nice value of the calling thread to at least `niceness`. On Linux, each thread has its own nice
+/// value. A failure is ignored.
 fn give_way(niceness: i32) {
     let own = rustix::process::getpriority_process(None).unwrap_or(0);
     let _ = rustix::process::setpriority_process(None, niceness.max(own));
@@ -115,6 +125,7 @@ fn give_way(niceness: i32) {
 
 fn work(jobs: &Mutex<Receiver<Job>>) {
     loop {
+        // The lock is released at the end of this statement, so the job runs without it.
         let next = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();
         match next {
             Ok(job) => job(),
@@ -123,7 +134,7 @@ fn work(jobs: &Mutex<Receiver<Job>>) {
     }
 }
 
-/// One job after the other; rests after each for as long as it took.
+/// Runs the jobs of the slow lane. After each job, sleeps for as long as the job took.
 fn work_slowly(jobs: &Receiver<Job>) {
     while let Ok(job) = jobs.recv() {
         let begun = Instant::now();
@@ -151,7 +162,7 @@ mod tests {
         })
     }
 
-    /// Occupies the thread of a lane until what is returned is dropped.
+    /// Blocks the thread of a lane until the returned sender is dropped.
     fn occupy(pool: &GssThreads, lane: Lane) -> std::sync::mpsc::Sender<()> {
         let (begun, has_begun) = channel();
         let (go, may_go) = channel::<()>();
@@ -185,7 +196,7 @@ mod tests {
         assert_eq!([submit(), submit(), submit()], [Ok(()), Ok(()), Err(Busy)]);
         drop(held);
         drop(pool);
-        assert_eq!(ran.load(Ordering::Relaxed), 2, "what was queued is finished");
+        assert_eq!(ran.load(Ordering::Relaxed), 2, "queued jobs must run before the pool stops");
     }
 
     #[test]
@@ -201,6 +212,6 @@ mod tests {
         assert_eq!(ran.load(Ordering::Relaxed), 0);
         drop(held);
         drop(pool);
-        assert_eq!(ran.load(Ordering::Relaxed), 3, "what was queued is finished");
+        assert_eq!(ran.load(Ordering::Relaxed), 3, "queued jobs must run before the pool stops");
     }
 }

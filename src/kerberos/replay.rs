@@ -1,14 +1,15 @@
-//! A replay cache for MIT Kerberos before 1.18.
+//! A replay cache for use with MIT Kerberos before 1.18.
 //!
-//! From 1.18 on, the library keeps the cache itself, in a file that we name (`file2:`). Older versions offer only the
-//! type `dfl`, which is unsuitable for a server: its directory can be set only through the environment, it syncs the
-//! disk for every authentication, and two credentials that share a file do not see each other's entries. With those
-//! versions the acceptor switches the library's cache off and uses this one.
+//! Since version 1.18, the library can keep its replay cache in a file that the caller names (cache type
+//! `file2`). Older versions offer only the type `dfl`, which is unsuitable for a server: its directory can be
+//! set only through the environment, it syncs the disk for every authentication, and two credentials that
+//! share a file do not see each other's entries. With those versions, the acceptor disables the library's
+//! cache and uses this one.
 //!
-//! The cache holds a hash of each accepted authenticator, in two generations. New entries go into the current
-//! generation. Once that is older than the retention time, it replaces the previous one, whose entries have all
-//! expired by then. Each generation is also appended to a file, so that a restart forgets nothing. As in the library's
-//! `file2`, the files are not synced.
+//! The cache stores a hash of each accepted authenticator, in two generations. New entries go into the
+//! current generation. Once that generation is older than the retention time, it replaces the previous one,
+//! whose entries have all expired by then. Entries are also appended to one file per generation, so that they
+//! survive a restart. As with the library's `file2`, the files are not synced.
 
 use std::collections::HashSet;
 use std::fs::{self, File, OpenOptions};
@@ -23,10 +24,11 @@ use crate::limits::REPLAY_CACHE_ENTRIES;
 /// The first half of the SHA-256 hash of an encrypted authenticator.
 type Tag = [u8; 16];
 
-/// A record in a file is the time of acceptance (seconds since 1970, big-endian), followed by the tag.
+/// The size of a record in a cache file: the time of acceptance (seconds since the Unix epoch, big-endian),
+/// followed by the tag.
 const RECORD_BYTES: u64 = 8 + 16;
 
-/// Whether an authenticator was accepted before.
+/// Whether an authenticator has been accepted before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Freshness {
     Fresh,
@@ -35,13 +37,14 @@ pub(super) enum Freshness {
 
 #[derive(Default)]
 struct Generation {
-    /// When the first entry was added.
+    /// When the first entry was added, in seconds since the Unix epoch.
     started: Option<i64>,
     tags: HashSet<Tag>,
 }
 
 impl Generation {
-    /// Reads a generation from its file. A missing file is empty, and an incomplete last record is ignored.
+    /// Reads a generation from its file. A missing file is treated as empty, and an incomplete last record is
+    /// ignored.
     fn load(path: &Path) -> io::Result<Generation> {
         let mut generation = Generation::default();
         let file = match File::open(path) {
@@ -72,16 +75,19 @@ pub(super) struct ReplayCache {
     previous: Generation,
     current_path: PathBuf,
     previous_path: PathBuf,
-    /// Opened for the first entry, because the data directory may not exist yet when the cache is loaded.
+    /// The file of the current generation. It is opened on the first write, because the data directory may
+    /// not exist yet when the cache is loaded.
     file: Option<File>,
     retention_seconds: i64,
 }
 
 impl ReplayCache {
-    /// Loads the cache from the files that have the name of `path` with the extensions `seen` and `seen.old`.
+    /// Loads the cache from two files, whose names are `path` with the extension replaced by `seen` and
+    /// `seen.old`.
     ///
-    /// `clock_skew` is the difference between clocks that the library tolerates, in seconds. An authenticator may be
-    /// dated that far in the future and stays acceptable that long after its date, so it is kept twice as long.
+    /// `clock_skew` is the clock difference that the library tolerates, in seconds. An authenticator's
+    /// timestamp may be that far in the future, and it stays valid for that long after its timestamp. Entries
+    /// are therefore retained for twice the clock skew.
     pub fn load(path: &Path, clock_skew: i64) -> io::Result<ReplayCache> {
         let current_path = path.with_extension("seen");
         let previous_path = path.with_extension("seen.old");
@@ -95,16 +101,17 @@ impl ReplayCache {
         })
     }
 
-    /// The file that new entries are written to.
+    /// Returns the file that new entries are written to.
     pub fn path(&self) -> &Path {
         &self.current_path
     }
 
-    /// Records an encrypted authenticator that the library has accepted at `now`, in seconds since 1970.
+    /// Records an encrypted authenticator that the library has accepted, and returns whether it is new. `now`
+    /// is in seconds since the Unix epoch.
     ///
     /// # Errors
     ///
-    /// The authenticator could not be recorded, so the client must not be authenticated.
+    /// Fails if the cache is full or cannot be written. The client must then not be authenticated.
     pub fn record(&mut self, authenticator: &[u8], now: i64) -> io::Result<Freshness> {
         let mut tag = Tag::default();
         tag.copy_from_slice(&Sha256::digest(authenticator)[..size_of::<Tag>()]);
@@ -114,6 +121,7 @@ impl ReplayCache {
         if self.current.started.is_some_and(|started| now.saturating_sub(started) > self.retention_seconds) {
             self.rotate()?;
         }
+        // Entries cannot be evicted to make room, because each one is needed until it expires.
         if self.current.tags.len() >= REPLAY_CACHE_ENTRIES {
             return Err(io::Error::other("it is full: find the client that authenticates in a loop"));
         }
@@ -132,7 +140,8 @@ impl ReplayCache {
     }
 
     fn append(&mut self, tag: Tag, now: i64) -> io::Result<()> {
-        // After a failed write the file is opened again, which removes the incomplete record.
+        // The file is put back only after a successful write. After a failure, the next call reopens it,
+        // which truncates the incomplete record.
         let mut file = match self.file.take() {
             Some(file) => file,
             None => open_at_record_boundary(&self.current_path)?,

@@ -1,18 +1,19 @@
-//! The name that the resolver has for an address, as Java's client asks for it.
+//! Reverse DNS lookup through `getnameinfo`.
 //!
-//! # Invariants
+//! The Java client derives the server's principal from a reverse lookup of its address. `oxkeeper doctor`
+//! does the same lookup to predict which principal that client will request.
 //!
-//! * The structures are those of `netinet/in.h` on Linux; nothing of C is kept beyond the call.
+//! The constants and the `sockaddr` layouts in this file are those of Linux (`netinet/in.h` and `netdb.h`).
 #![allow(unsafe_code)]
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::net::SocketAddr;
 use std::ptr;
 
-/// `AF_INET`, `AF_INET6`.
+/// `AF_INET` and `AF_INET6`.
 const INET: u16 = 2;
 const INET6: u16 = 10;
-/// `NI_NAMEREQD`: no name is an error, not the address as text.
+/// `NI_NAMEREQD`: fail if the address has no name, instead of returning it in numeric form.
 const NAME_REQUIRED: c_int = 8;
 /// `NI_MAXHOST`.
 const LONGEST: usize = 1025;
@@ -29,19 +30,23 @@ unsafe extern "C" {
     ) -> c_int;
 }
 
-/// Room for the larger of both, aligned as every sockaddr.
+/// A buffer for a `sockaddr_in` (16 bytes) or a `sockaddr_in6` (28 bytes), sufficiently aligned for both.
 #[repr(C, align(8))]
 struct Address([u8; 28]);
 
-/// The name of an address; `None` if the resolver has none. Blocks on the resolver.
+/// Returns the host name of an address, or `None` if the lookup fails. Blocks until the resolver answers.
 pub fn name_of(address: SocketAddr) -> Option<String> {
     let raw = bytes(address);
     let mut aligned = Address([0; 28]);
     aligned.0.get_mut(..raw.len())?.copy_from_slice(&raw);
     let mut host = [0_u8; LONGEST];
     let (length, room) = (u32::try_from(raw.len()).ok()?, u32::try_from(host.len()).ok()?);
-    // SAFETY: `aligned` begins with a sockaddr_in or sockaddr_in6 of that length and is aligned as they are; `host` has
-    // the room that is told and is ended by NUL after success; no service is asked for, which null and 0 say.
+    // SAFETY: The arguments meet the requirements of `getnameinfo`, which keeps no pointer after it returns:
+    //
+    // * The first `length` bytes of `aligned` are a complete `sockaddr_in` or `sockaddr_in6`. The checked
+    //   copy above proves that they fit, and the buffer's alignment of 8 exceeds the 4 that both types need.
+    // * `host` is a writable buffer of `room` bytes, and the function writes no more than that.
+    // * A null service buffer with length 0 is allowed, and means that no service name is requested.
     let code = unsafe {
         getnameinfo(
             (&raw const aligned).cast(),
@@ -57,7 +62,7 @@ pub fn name_of(address: SocketAddr) -> Option<String> {
     name.to_str().ok().map(str::to_owned)
 }
 
-/// The address as C has it.
+/// Encodes an address as a `sockaddr_in` or `sockaddr_in6`.
 fn bytes(address: SocketAddr) -> Vec<u8> {
     let port = address.port().to_be_bytes();
     match address {
@@ -82,7 +87,7 @@ mod tests {
         let v4 = bytes("127.0.0.1:258".parse().unwrap());
         assert_eq!(v4.get(2..8), Some(&[1, 2, 127, 0, 0, 1][..]));
         assert_eq!((v4.len(), bytes("[::1]:1".parse().unwrap()).len()), (16, 28));
-        // What the machine calls itself is its own business.
+        // The name of the loopback address varies between machines, so check only that it is not numeric.
         if let Some(name) = name_of("127.0.0.1:0".parse().unwrap()) {
             assert!(!name.is_empty() && name.parse::<std::net::IpAddr>().is_err(), "{name}");
         }

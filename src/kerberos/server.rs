@@ -1,12 +1,15 @@
-//! What the server does with SASL tokens: which mechanism, which exchange, who it is.
+//! The server side of SASL: selects the mechanism, runs the exchange and reports the client's identity.
+//!
+//! In ZooKeeper's protocol the client does not name a mechanism, so it is inferred from the first token. An
+//! empty token starts DIGEST-MD5, and a Kerberos token with GSSAPI framing starts GSSAPI. Any other token is
+//! refused, as is a mechanism that is not configured.
 //!
 //! # Invariants
 //!
-//! * No mechanism's name travels: the first token tells it. Empty is DIGEST-MD5; a framed Kerberos token is
-//!   GSSAPI; anything else is refused, and so is what is not configured.
-//! * A token is no longer than [`SASL_TOKEN`].
-//! * After a login, a refusal or a failure the next token begins a new exchange.
-//! * [`Exchange::step`] reads files and computes: it is called on a thread of [`super::pool`] alone.
+//! * A token longer than [`SASL_TOKEN`] is refused without being parsed.
+//! * After an exchange has ended, successfully or not, the next token starts a new one.
+//! * Processing a token reads files and is CPU-intensive, so it must not run on a thread that serves
+//!   connections. Client connections use [`super::pool`].
 
 use std::sync::Arc;
 
@@ -27,63 +30,68 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::{Login, Mechanism, Refusal, SaslStep};
 use crate::limits::SASL_TOKEN;
 
-/// From a proven name to the id that ACLs know, or why not: a full principal, or a DIGEST-MD5 user.
+/// Maps an authenticated name to the id that ACLs use, or refuses it. The name is a full Kerberos principal
+/// or a DIGEST-MD5 user name.
 pub type Names = Arc<dyn Fn(Mechanism, &str) -> Result<String, Refusal> + Send + Sync>;
 
-/// What is measured at logins beside their outcome.
+/// Receives measurements from successful Kerberos authentications.
 pub trait Meters: Send + Sync {
-    /// How far the clock of a client that was let in is ahead of ours (negative: behind), milliseconds.
+    /// Records how many milliseconds the client's clock is ahead of the server's. The value is negative if it
+    /// is behind.
     fn skew_ms(&self, _ms: i64) {}
-    /// Which key a ticket was opened with: our principal, key number, encryption type.
+    /// Records which key decrypted a ticket: the service principal, the key version and the encryption type.
     fn key(&self, _service: &str, _kvno: u32, _enctype: i32) {}
 }
 
-/// Measures nothing.
+/// Discards all measurements.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoMeters;
 
 impl Meters for NoMeters {}
 
-/// What clients may log in with.
+/// The mechanisms that clients may authenticate with.
 #[derive(Clone)]
 pub struct SaslServerConfig {
-    /// Kerberos.
+    /// The Kerberos settings, or `None` if Kerberos is not configured.
     pub gssapi: Option<GssapiConfig>,
-    /// Names and passwords.
+    /// The DIGEST-MD5 settings, or `None` if DIGEST-MD5 is not configured.
     pub digest: Option<Digest>,
-    /// From names to ids.
+    /// Maps authenticated names to ACL ids.
     pub names: Names,
-    /// Who is told of skew and keys.
+    /// Receives the clock skew and the key of each accepted ticket.
     pub meters: Arc<dyn Meters>,
 }
 
 impl SaslServerConfig {
-    /// Is there nothing to log in with?
+    /// Returns whether no mechanism is configured.
     pub fn is_empty(&self) -> bool {
         self.gssapi.is_none() && self.digest.is_none()
     }
 }
 
-/// What DIGEST-MD5 is to clients.
+/// Whether DIGEST-MD5, having been configured, may be used.
 #[derive(Clone, Debug)]
 pub enum Digest {
-    /// These may log in.
+    /// These users may authenticate.
     Users(Arc<DigestConfig>),
-    /// Users are configured, and FIPS mode forbids it: whoever tries is told so.
+    /// Users are configured, but FIPS mode forbids DIGEST-MD5. Attempts are refused with that reason.
     Forbidden,
 }
 
-/// The mechanisms of this server, never the registry that other crates can add to.
+/// The mechanisms that this server supports. rsasl's global registry is not used, because any crate can add
+/// mechanisms to it.
 static MECHANISMS: [rsasl::prelude::Mechanism; 2] = [mechanism::GSSAPI, DIGEST_MD5];
 
-/// Who logged in, out of a session.
+/// The rsasl validation type. Its value is the client's identity, or the reason why the client's name was
+/// refused.
 struct Outcome;
 
 impl Validation for Outcome {
     type Value = Result<Login, Refusal>;
 }
 
-/// Answers what mechanisms ask, and maps names.
+/// The rsasl callback. It supplies the acceptor and the users to the mechanisms, and turns an authenticated
+/// name into a `Login`.
 struct Answers {
     acceptor: Option<Arc<Acceptor>>,
     users: Option<Arc<DigestConfig>>,
@@ -112,6 +120,8 @@ impl SessionCallback for Answers {
         context: &Context<'_>,
         validate: &mut Validate<'_>,
     ) -> Result<(), ValidationError> {
+        // GSSAPI has already mapped the name and provides a complete `Login`. DIGEST-MD5 provides only the
+        // user name.
         if let Some(login) = context.get_ref::<Proven>() {
             validate.finalize::<Outcome>(Ok(login.clone()));
         } else if let (true, Some(user)) =
@@ -124,7 +134,7 @@ impl SessionCallback for Answers {
 }
 
 impl Answers {
-    /// The login of a user whose password was proven.
+    /// Builds the `Login` of a DIGEST-MD5 user whose password has been verified.
     fn user(&self, user: &str) -> Result<Login, Refusal> {
         let mechanism = Mechanism::DigestMd5;
         let id = (self.names)(mechanism, user)?;
@@ -132,7 +142,7 @@ impl Answers {
     }
 }
 
-/// Accepts logins for all connections of a server.
+/// Authenticates clients. One instance is shared by all connections, and clones are cheap.
 #[derive(Clone)]
 pub struct SaslServer {
     sasl: Arc<SASLConfig>,
@@ -141,11 +151,12 @@ pub struct SaslServer {
 }
 
 impl SaslServer {
-    /// Opens the keytab; no KDC is asked.
+    /// Creates the server and opens the keytab, if Kerberos is configured. No KDC is contacted.
     ///
     /// # Errors
     ///
-    /// [`KerberosError`]: an unreadable keytab, one without the configured principal.
+    /// Fails if the keytab is unreadable or has no key for the configured principal, or if the replay cache
+    /// cannot be written.
     pub fn new(config: SaslServerConfig) -> Result<SaslServer, KerberosError> {
         let SaslServerConfig { gssapi, digest, names, meters } = config;
         let open = |gssapi: GssapiConfig| Acceptor::open(&gssapi, Arc::clone(&names), meters);
@@ -162,21 +173,22 @@ impl SaslServer {
         Ok(SaslServer { sasl, gssapi, digest })
     }
 
-    /// Looks at the keytab, as the next login would: which keys it holds now, for people; `None` without Kerberos.
+    /// Reloads the keytab if it has changed, and lists the service's keys as text for the log. Returns `None`
+    /// if Kerberos is not configured.
     ///
     /// # Errors
     ///
-    /// Why it cannot be read, or that it lacks the service's key.
+    /// Fails if the keytab is unreadable or has no key for the service.
     pub fn look(&self) -> Option<Result<String, String>> {
         self.gssapi.as_ref().map(|acceptor| acceptor.look())
     }
 
-    /// The exchange of one connection.
+    /// Creates the SASL state for a new connection.
     pub fn exchange(&self) -> Exchange {
         Exchange { server: self.clone(), session: None }
     }
 
-    /// The mechanism that a first token is of.
+    /// Infers the mechanism from the client's first token.
     fn mechanism(&self, first: &[u8]) -> Result<&'static rsasl::prelude::Mechname, Refusal> {
         if first.is_empty() {
             return match self.digest {
@@ -193,14 +205,15 @@ impl SaslServer {
     }
 }
 
-/// The logins of one connection, one after the other.
+/// The SASL state of one connection. A connection may authenticate several times in succession.
 pub struct Exchange {
     server: SaslServer,
+    /// The authentication in progress, if any.
     session: Option<Session<Outcome>>,
 }
 
 impl Exchange {
-    /// Takes a token of the client; a null token counts as an empty one.
+    /// Processes the client's next token. A null token is treated as an empty one.
     pub fn step(&mut self, token: Option<&[u8]>) -> SaslStep {
         let token = token.unwrap_or_default();
         if token.len() > SASL_TOKEN {
@@ -212,7 +225,8 @@ impl Exchange {
             Some(session) => self.advance(session, Some(token)),
             None => match self.begin(token) {
                 Ok(session) => {
-                    // Who goes first begins without a token: the client's empty one has said so.
+                    // If the server speaks first (DIGEST-MD5), the client's empty token only selected the
+                    // mechanism, and the first step takes no input.
                     let input = (!session.are_we_first()).then_some(token);
                     self.advance(session, input)
                 }

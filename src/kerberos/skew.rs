@@ -1,12 +1,13 @@
-//! Opening an AP-REQ beside libgssapi: who sent it, when by his clock, and how long the ticket lasts.
+//! Decrypts an AP-REQ independently of the GSSAPI library, for diagnostics and metrics.
 //!
-//! libgssapi decides and tells none of this, neither for those that it accepts (the skew of clients is a metric) nor
-//! for those that it refuses (how far is the clock off, when did the ticket end, whose was it).
+//! The library decides whether a ticket is valid, but reveals few details. For an accepted ticket, the server
+//! wants the client's clock skew as a metric. For a rejected one, it wants to log whose ticket it was, when
+//! it expired, and how far off the client's clock is.
 //!
 //! # Invariants
 //!
-//! * What is opened explains and measures; it never lets anybody in.
-//! * Session keys are overwritten when they are dropped.
+//! * Nothing decrypted here is used to decide whether a client is accepted.
+//! * Buffers that contain a session key are zeroed when they are dropped.
 
 use super::der::{Der, tag};
 use super::ffi::{Usage, decrypt};
@@ -14,28 +15,29 @@ use super::keytab::{Entry, Keytab};
 use super::names;
 use super::token::{ApReq, Encrypted, principal};
 
-/// What stands in a ticket and its authenticator.
+/// The relevant contents of a ticket and its authenticator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Opened {
-    /// Whose ticket it is.
+    /// The client principal.
     pub client: String,
-    /// Key that opened it: principal and number.
+    /// The principal of the keytab entry that decrypted the ticket.
     pub service: String,
-    /// See `service`.
+    /// The key version of that keytab entry.
     pub kvno: u32,
-    /// When it begins to be valid, seconds of Unix time.
+    /// When the ticket becomes valid, in seconds since the Unix epoch.
     pub begins: i64,
-    /// When it ends.
+    /// When the ticket expires, in seconds since the Unix epoch.
     pub ends: i64,
-    /// When the client made the authenticator by its own clock, milliseconds of Unix time; none if that part
-    /// does not open with the ticket's session key.
+    /// The authenticator's timestamp, taken from the client's clock, in milliseconds since the Unix epoch. It
+    /// is `None` if the ticket's session key does not decrypt the authenticator.
     pub stamped_ms: Option<i64>,
 }
 
-/// Opens an AP-REQ with a key of `keytab`: those of our own `service` first, as other names may share its key, then
-/// the one that the ticket names.
+/// Decrypts an AP-REQ. Returns `None` if no key in `keytab` decrypts its ticket.
 pub(super) fn open(request: &ApReq<'_>, keytab: &Keytab, service: &str) -> Option<Opened> {
     let mut keys: Vec<&Entry> = keytab.of_type(request.ticket.enctype).collect();
+    // Try the keys of this server's service first, because other principals may share the same key. Among
+    // those, prefer the key version and the principal that the ticket names. `false` sorts before `true`.
     keys.sort_by_key(|e| {
         (e.primary() != service, Some(e.kvno) != request.ticket.kvno, e.name != request.service)
     });
@@ -45,7 +47,8 @@ pub(super) fn open(request: &ApReq<'_>, keytab: &Keytab, service: &str) -> Optio
     })
 }
 
-/// EncTicketPart.
+/// Parses an `EncTicketPart` (RFC 4120, section 5.3), and decrypts the authenticator `sealed` with the
+/// session key from it.
 fn ticket(mut der: Der<'_>, entry: &Entry, sealed: &Encrypted<'_>) -> Option<Opened> {
     let mut fields = der.expect(tag::application(3))?.expect(tag::SEQUENCE)?;
     fields.expect(tag::context(0))?;
@@ -56,6 +59,7 @@ fn ticket(mut der: Der<'_>, entry: &Entry, sealed: &Encrypted<'_>) -> Option<Ope
     let client = names::full(&principal(fields.expect(tag::context(3))?)?, &realm);
     fields.expect(tag::context(4))?;
     let authenticated = fields.expect(tag::context(5))?.time()?;
+    // The start time is optional. Without it, the ticket is valid from the time of authentication.
     let begins = fields.optional(tag::context(6)).and_then(|mut time| time.time()).unwrap_or(authenticated);
     let ends = fields.expect(tag::context(7))?.time()?;
     let sealed = Encrypted { enctype, ..*sealed };
@@ -64,9 +68,11 @@ fn ticket(mut der: Der<'_>, entry: &Entry, sealed: &Encrypted<'_>) -> Option<Ope
     Some(Opened { client, service: entry.principal(), kvno: entry.kvno, begins, ends, stamped_ms })
 }
 
-/// Authenticator: its time, milliseconds.
+/// Parses an `Authenticator` (RFC 4120, section 5.5.1) and returns its timestamp in milliseconds since the
+/// Unix epoch.
 fn authenticator(mut der: Der<'_>) -> Option<i64> {
     let mut fields = der.expect(tag::application(2))?.expect(tag::SEQUENCE)?;
+    // Skip the version, the client's realm and name, and the optional checksum.
     for field in 0..=2 {
         fields.expect(tag::context(field))?;
     }
@@ -76,7 +82,7 @@ fn authenticator(mut der: Der<'_>) -> Option<i64> {
     Some(seconds * 1000 + micros.clamp(0, 999_999) / 1000)
 }
 
-/// A difference of clocks in words: `412 s ahead of`.
+/// Formats a clock difference for use in a sentence, such as `412 s ahead of`.
 pub(super) fn in_words(ms: i64) -> String {
     let seconds = ms.unsigned_abs() / 1000;
     if ms >= 0 { format!("{seconds} s ahead of") } else { format!("{seconds} s behind") }

@@ -1,10 +1,11 @@
-//! Kerberos over HTTP (RFC 4559, SPNEGO of RFC 4178): one token in, one out, and who it is.
+//! Kerberos authentication for HTTP requests, using SPNEGO (RFC 4559 and RFC 4178).
 //!
-//! # Invariants
+//! Only a single round trip is supported, so the client's first token must contain a Kerberos ticket. A
+//! client that prefers another mechanism or needs further negotiation is refused. This module parses and
+//! builds the SPNEGO messages itself, and passes only the Kerberos token to GSSAPI.
 //!
-//! * Only a Kerberos ticket in the first token is taken: what would need a second round, another mechanism or
-//!   another service is refused. The negotiation is read and answered here; GSSAPI sees the ticket alone.
-//! * Everything that holds for logins of clients (`acceptor`) holds here: names, realms, replay cache.
+//! Tickets are verified by the same code as on the client port (`acceptor`), so the same rules apply to
+//! service names, client names, realms and replays.
 
 use std::sync::Arc;
 
@@ -18,12 +19,12 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::{Login, Refusal};
 use crate::limits::SASL_TOKEN;
 
-/// 1.3.6.1.5.5.2
+/// The object identifier of SPNEGO, 1.3.6.1.5.5.2.
 const SPNEGO: &[u8] = b"\x2b\x06\x01\x05\x05\x02";
-/// Microsoft's old identifier of Kerberos, which some clients name first.
+/// Microsoft's legacy object identifier for Kerberos, 1.2.840.48018.1.2.2. Some clients list it first.
 const KERBEROS_OF_OLD: &[u8] = b"\x2a\x86\x48\x82\xf7\x12\x01\x02\x02";
 
-/// Accepts logins over HTTP for one service.
+/// Authenticates HTTP requests for one Kerberos service.
 #[derive(Clone)]
 pub struct Spnego(Arc<Acceptor>);
 
@@ -34,11 +35,12 @@ impl std::fmt::Debug for Spnego {
 }
 
 impl Spnego {
-    /// Opens the keytab; no KDC is asked.
+    /// Opens the keytab. No KDC is contacted.
     ///
     /// # Errors
     ///
-    /// An unreadable keytab, one without the configured principal.
+    /// Fails if the keytab is unreadable or has no key for the configured principal, or if the replay cache
+    /// cannot be written.
     pub fn open(
         config: &GssapiConfig,
         names: Names,
@@ -47,12 +49,14 @@ impl Spnego {
         Ok(Spnego(Arc::new(Acceptor::open(config, names, meters)?)))
     }
 
-    /// Takes the token of a request: who it is, and the token that proves who we are. Computes and reads the
-    /// keytab: not for threads of the runtime.
+    /// Verifies the token of an HTTP request. Returns the client's identity and the token to send back, if
+    /// there is one.
+    ///
+    /// This reads the keytab and is CPU-intensive, so it must not run on a thread of the async runtime.
     ///
     /// # Errors
     ///
-    /// Why it is refused.
+    /// Returns the reason why the client is refused.
     pub fn accept(&self, token: &[u8]) -> Result<(Login, Option<Vec<u8>>), Refusal> {
         if token.len() > SASL_TOKEN {
             return Err(Refusal::new(Reason::SaslTooLong, format!("{} bytes", token.len())));
@@ -64,6 +68,7 @@ impl Spnego {
         let (login, reply) = exchange.open(&request, ticket).map_err(|no| match no {
             AuthError::Refused(refusal) | AuthError::Broken(refusal) => refusal,
         })?;
+        // Reply in the format that the client used: SPNEGO, or a bare Kerberos token.
         let reply = match mechanism {
             Some(mechanism) => Some(last_message(mechanism, reply.as_deref())),
             None => reply,
@@ -72,8 +77,10 @@ impl Spnego {
     }
 }
 
-/// The Kerberos token in a token of a client, and the mechanism to answer with: within SPNEGO's first message, or
-/// bare.
+/// Extracts the Kerberos token from a client's token.
+///
+/// For a SPNEGO message, the second value is the mechanism identifier that the reply must repeat. Any other
+/// GSSAPI token is returned unchanged, with `None`.
 fn mechanism_token(token: &[u8]) -> Result<(&[u8], Option<&[u8]>), &'static str> {
     let mut framed = Der(token).expect(token::FRAMED).ok_or("no GSSAPI framing (NTLM is not taken)")?;
     let mechanism = framed.expect(tag::OID).ok_or("no mechanism in the GSSAPI framing")?.0;
@@ -83,10 +90,11 @@ fn mechanism_token(token: &[u8]) -> Result<(&[u8], Option<&[u8]>), &'static str>
     first_message(framed).ok_or("a malformed SPNEGO token")?
 }
 
-/// A token and the mechanism that it is of, or why there is none.
+/// A Kerberos token and its mechanism identifier, or the reason why the message has none.
 type Found<'a> = Result<(&'a [u8], Option<&'a [u8]>), &'static str>;
 
-/// NegTokenInit: mechanisms in the client's order, flags, the token of the first mechanism.
+/// Parses a `NegTokenInit`. It contains the client's mechanisms in order of preference, optional flags, and a
+/// token for the first mechanism. Returns `None` if the message is malformed.
 fn first_message(mut der: Der<'_>) -> Option<Found<'_>> {
     let mut fields = der.expect(tag::context(0))?.expect(tag::SEQUENCE)?;
     let mut mechanisms = fields.expect(tag::context(0))?.expect(tag::SEQUENCE)?;
@@ -101,10 +109,10 @@ fn first_message(mut der: Der<'_>) -> Option<Found<'_>> {
     }
 }
 
-/// NegTokenResp: accepted, by the client's first mechanism (which needs no checksum over the list), with the token
-/// that proves who we are.
+/// Builds the `NegTokenResp` that accepts the client, including the AP-REP in `token` if there is one. It
+/// needs no `mechListMIC`, because the server selected the client's preferred mechanism.
 fn last_message(mechanism: &[u8], token: Option<&[u8]>) -> Vec<u8> {
-    /// `accept-completed`.
+    /// The `negState` value `accept-completed`, as a DER ENUMERATED.
     const ACCEPTED: [u8; 3] = [0x0a, 1, 0];
     let mut fields = element(tag::context(0), &ACCEPTED);
     fields.extend(element(tag::context(1), &element(tag::OID, mechanism)));
@@ -114,7 +122,7 @@ fn last_message(mechanism: &[u8], token: Option<&[u8]>) -> Vec<u8> {
     element(tag::context(1), &element(tag::SEQUENCE, &fields))
 }
 
-/// An element of DER.
+/// Encodes a DER element.
 fn element(tag: u8, inside: &[u8]) -> Vec<u8> {
     let mut bytes = vec![tag];
     match u8::try_from(inside.len()) {

@@ -1,9 +1,9 @@
-//! The keytab as it is now: read again when the file has changed.
+//! Caches the parsed keytab, and reloads it when the file changes.
 //!
 //! # Invariants
 //!
-//! * A keytab that was replaced is seen by the next login, without a restart.
-//! * A file that cannot be read any more is an error of now, not a memory of what it held.
+//! * The next authentication sees a replaced keytab. No restart is needed.
+//! * If the file becomes unreadable, callers get an error rather than the cached contents.
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
@@ -15,36 +15,39 @@ use parking_lot::Mutex;
 use super::errors::KerberosError;
 use super::keytab::{self, Keytab};
 
-/// What tells one state of a file from another: device, inode, length, time of change.
+/// Identifies one version of a file by its device, inode, size and `ctime` (seconds and nanoseconds).
 type Mark = (u64, u64, u64, i64, i64);
 
-/// A keytab file and what it held when it was last looked at.
+/// A keytab file and its contents as of the last read.
 pub(super) struct KeytabFile {
     path: PathBuf,
     seen: Mutex<Option<(Mark, Arc<Keytab>)>>,
 }
 
 impl KeytabFile {
-    /// Reads it for the first time.
+    /// Reads the keytab for the first time.
     ///
     /// # Errors
     ///
-    /// If it cannot be read, or is no keytab.
+    /// Fails if the file cannot be read or is not a valid keytab.
     pub fn open(path: &Path) -> Result<KeytabFile, KerberosError> {
         let file = KeytabFile { path: path.to_path_buf(), seen: Mutex::new(None) };
         let cure =
-            "check path, owner and mode (the server's user must be able to read it), and that it is a keytab";
+            "check that the path is correct, that the server's user can read the file, and that it is a \
+             keytab";
         file.now().map_err(|why| KerberosError::config(why, cure))?;
         Ok(file)
     }
 
-    /// What it holds now.
+    /// Returns the current contents of the keytab.
     ///
     /// # Errors
     ///
-    /// Why it cannot be read, with its path.
+    /// Fails if the file cannot be read or is not a valid keytab. The message includes the path.
     pub fn now(&self) -> Result<Arc<Keytab>, String> {
         let named = |why: &dyn std::fmt::Display| format!("keytab {}: {why}", self.path.display());
+        // Take the fingerprint before reading. If the file changes in between, the stored fingerprint is
+        // already out of date, and the next call reads the file again.
         let found = mark(&fs::metadata(&self.path).map_err(|e| named(&e))?);
         if let Some((mark, keytab)) = &*self.seen.lock()
             && *mark == found

@@ -1,60 +1,62 @@
-//! The first token of a GSSAPI client: its framing, and what an AP-REQ says in the clear.
+//! Parses the unencrypted fields of a client's first GSSAPI token, which contains a Kerberos AP-REQ.
 //!
-//! libgssapi reads the token again and decides; what is read here chooses the mechanism and tells the operator
-//! which service, key number and encryption type a refused ticket was made for.
+//! The GSSAPI library parses the token again and decides whether it is valid. The server uses the fields
+//! parsed here to select the mechanism and the credential, and to report the service, key version and
+//! encryption type of a rejected ticket.
 //!
 //! # Invariants
 //!
-//! * Total; a token is bounded by [`crate::limits::SASL_TOKEN`] before it comes here.
-//! * Nothing read here is proven: the service's name and key number of a ticket are not protected.
+//! * Parsing never panics. Callers limit the size of a token to [`crate::limits::SASL_TOKEN`].
+//! * The parsed fields are not authenticated and must not be trusted. Kerberos does not protect the service
+//!   name or the key version of a ticket.
 
 use super::der::{Der, tag};
 use super::names;
 
-/// 1.2.840.113554.1.2.2
+/// The object identifier of Kerberos 5, 1.2.840.113554.1.2.2.
 pub(super) const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
-/// Mechanisms that are met in the field, by object identifier.
+/// The object identifiers of other common mechanisms, so that an error message can name them.
 const OTHERS: [(&[u8], &str); 3] = [
     (b"\x2b\x06\x01\x05\x05\x02", "SPNEGO"),
     (b"\x2b\x06\x01\x04\x01\x82\x37\x02\x02\x0a", "NTLM"),
     (b"\x2a\x86\x48\x82\xf7\x12\x01\x02\x02", "Microsoft's old Kerberos identifier"),
 ];
-/// First byte of every framed GSSAPI token.
+/// The tag of the framing around an initial GSSAPI token (RFC 2743, section 3.1).
 pub(super) const FRAMED: u8 = 0x60;
-/// Token identifier of an AP-REQ (RFC 4121, 4.1).
+/// The token identifier of an AP-REQ (RFC 4121, section 4.1).
 const AP_REQ: [u8; 2] = [0x01, 0x00];
-/// Components of a name that are looked at.
+/// The maximum number of components in a principal name. A name with more is treated as malformed.
 const COMPONENTS: usize = 8;
 
-/// The readable part of an AP-REQ.
+/// The fields of an AP-REQ that can be read without a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApReq<'a> {
-    /// Name of the service that the ticket was asked for, without realm, as krb5 prints it.
+    /// The service principal that the ticket was issued for, without the realm, escaped as libkrb5 prints it.
     pub service: String,
-    /// Realm that issued the ticket.
+    /// The realm that issued the ticket.
     pub realm: String,
-    /// The ticket under the service's key.
+    /// The part of the ticket that is encrypted with the service's key.
     pub ticket: Encrypted<'a>,
-    /// The authenticator under the session key.
+    /// The authenticator, which is encrypted with the session key.
     pub authenticator: Encrypted<'a>,
 }
 
-/// Something encrypted, and with which key.
+/// A Kerberos `EncryptedData` value: a ciphertext and the description of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Encrypted<'a> {
-    /// Encryption type.
+    /// The encryption type.
     pub enctype: i32,
-    /// Number of the key, where the sender names it.
+    /// The key version number, if the sender included one.
     pub kvno: Option<u32>,
-    /// The bytes.
+    /// The ciphertext.
     pub cipher: &'a [u8],
 }
 
-/// Reads the first token of a client that speaks GSSAPI.
+/// Parses the first token of a GSSAPI client.
 ///
 /// # Errors
 ///
-/// What it is instead of a Kerberos 5 AP-REQ.
+/// Fails if the token is not a Kerberos 5 AP-REQ. The error describes what was found instead.
 pub fn ap_req(token: &[u8]) -> Result<ApReq<'_>, &'static str> {
     let (mut outer, mut rest) = (Der(token), Der(token));
     let mut framed = outer.expect(FRAMED).ok_or("no GSSAPI framing")?;
@@ -74,6 +76,7 @@ pub fn ap_req(token: &[u8]) -> Result<ApReq<'_>, &'static str> {
     request(rest).ok_or("a malformed AP-REQ")
 }
 
+/// Parses an `AP-REQ` (RFC 4120, section 5.5.1).
 fn request(mut der: Der<'_>) -> Option<ApReq<'_>> {
     let mut fields = der.expect(tag::application(14))?.expect(tag::SEQUENCE)?;
     let version = fields.expect(tag::context(0))?.integer()?;
@@ -86,15 +89,17 @@ fn request(mut der: Der<'_>) -> Option<ApReq<'_>> {
     let realm = names::text(ticket.expect(tag::context(1))?.string()?);
     let service = principal(ticket.expect(tag::context(2))?)?;
     let ticket = encrypted(ticket.expect(tag::context(3))?)?;
+    // 5 is the Kerberos protocol version, and 14 is the message type `KRB_AP_REQ`.
     (version == 5 && kind == 14).then_some(ApReq { service, realm, ticket, authenticator })
 }
 
-/// EncryptedData.
+/// Parses an `EncryptedData` value.
 pub(super) fn encrypted(mut der: Der<'_>) -> Option<Encrypted<'_>> {
     let mut fields = der.expect(tag::SEQUENCE)?;
     let enctype = i32::try_from(fields.expect(tag::context(0))?.integer()?).ok()?;
     let kvno = match fields.optional(tag::context(1)) {
-        // Key numbers beyond 31 bits are written as negative ones by some.
+        // Some implementations encode key versions of 2^31 and above as negative numbers. The cast restores
+        // them.
         Some(mut number) => Some(number.integer()? as u32),
         None => None,
     };
@@ -102,7 +107,7 @@ pub(super) fn encrypted(mut der: Der<'_>) -> Option<Encrypted<'_>> {
     Some(Encrypted { enctype, kvno, cipher })
 }
 
-/// PrincipalName, as krb5 prints it.
+/// Parses a `PrincipalName` and formats it as libkrb5 does.
 pub(super) fn principal(mut der: Der<'_>) -> Option<String> {
     let mut fields = der.expect(tag::SEQUENCE)?;
     fields.expect(tag::context(0))?.integer()?;
@@ -143,7 +148,7 @@ mod tests {
         element(tag::SEQUENCE, &fields)
     }
 
-    /// An AP-REQ for `service`, framed for `mechanism`.
+    /// Builds an AP-REQ for `service`, in the GSSAPI framing of `mechanism`.
     fn token(mechanism: &[u8], service: &[&str]) -> Vec<u8> {
         let integer = |n: u8| element(tag::INTEGER, &[n]);
         let ticket = [

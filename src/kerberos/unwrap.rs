@@ -1,25 +1,23 @@
-//! Opening a wrapped token.
+//! Unwraps a GSSAPI message token.
 //!
-//! # Invariants
-//!
-//! * MIT's library opens a token where it lies: it gets a copy that nobody else sees, and is told that it may
-//!   write there.
+//! MIT Kerberos may modify a token in place while unwrapping it, so it must not be given a shared slice. This
+//! module makes a private copy and passes it to `gss_unwrap_iov`, whose buffers are declared as mutable.
 
 use libgssapi::context::SecurityContext;
 use libgssapi::error::Error;
 use libgssapi::util::{GssIov, GssIovType};
 
-/// What is in a token of the other side.
+/// Verifies a wrapped token from the peer and returns its payload.
 ///
 /// # Errors
 ///
-/// The token was changed, is out of order, or is none.
+/// Fails if the token is malformed, was modified, or is out of sequence.
 pub(super) fn unwrap(context: &mut impl SecurityContext, token: &[u8]) -> Result<Vec<u8>, Error> {
     let mut copy = token.to_vec();
     let mut nothing = [];
     let mut parts = [GssIov::new(GssIovType::Stream, &mut copy), GssIov::new(GssIovType::Data, &mut nothing)];
     context.unwrap_iov(&mut parts)?;
-    // The second part lies within the first now.
+    // The library has pointed the data buffer at the payload inside `copy`.
     let [_, plain] = &parts;
     Ok(plain.to_vec())
 }

@@ -1,9 +1,9 @@
-//! The client's side of an exchange.
+//! The client side of a DIGEST-MD5 exchange.
 //!
 //! # Invariants
 //!
-//! * A login is complete only when the server has proven that it knows the password, too.
-//! * The answer is Java's, byte for byte but for the nonces.
+//! * Authentication succeeds only after the server has proved that it also knows the password.
+//! * Apart from the nonces, the response is byte for byte the same as the Java client's.
 
 use super::directives::{self, Directives, Malformed};
 use super::hash::{Ha1, NC, NoMd5, Said, same};
@@ -14,33 +14,37 @@ use crate::config::settings::Secret;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// Who logs in, and where.
+/// The client's user name and password, and the service that it authenticates to.
 #[derive(Clone, Debug)]
 pub struct Login {
     pub user: String,
     pub password: Secret,
-    /// What the service is called.
+    /// The names of the service.
     pub names: Names,
 }
 
-/// What a challenge led to.
+/// The result of processing a token from the server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClientStep {
-    /// Send this; the first one is empty.
+    /// Send this token to the server. The first token is empty.
     Send(Vec<u8>),
-    /// The server has accepted and has proven itself; nothing is sent.
+    /// The server has accepted the client and has proved that it knows the password. There is nothing to
+    /// send.
     Done,
 }
 
 #[derive(Debug)]
 enum State {
+    /// Nothing has been sent yet.
     Fresh,
+    /// The empty first token has been sent.
     Begun,
+    /// The response has been sent. `rspauth` is the proof that the server must return.
     Answered { rspauth: [u8; 32] },
     Over,
 }
 
-/// One exchange with one server.
+/// One DIGEST-MD5 authentication to one server.
 #[derive(Debug)]
 pub struct Client {
     login: Login,
@@ -49,16 +53,16 @@ pub struct Client {
 }
 
 impl Client {
-    /// An exchange; `cnonce` is fresh entropy.
+    /// Starts an exchange. `cnonce` must be random and must not be reused.
     pub fn new(login: Login, cnonce: [u8; NONCE_BYTES]) -> Client {
         Client { login, cnonce: STANDARD.encode(cnonce), state: State::Fresh }
     }
 
-    /// Looks at the server's next token; there is none at the start.
+    /// Processes the server's next token. Pass `None` to start the exchange.
     ///
     /// # Errors
     ///
-    /// Why this server is not believed, or cannot be answered.
+    /// Fails if the token is malformed, unsupported or out of sequence, or if the server's proof is wrong.
     pub fn step(&mut self, token: Option<&[u8]>) -> Result<ClientStep, Refusal> {
         let token = token.unwrap_or_default();
         match std::mem::replace(&mut self.state, State::Over) {
@@ -72,10 +76,11 @@ impl Client {
                 let proof = d.required("rspauth").map_err(malformed)?;
                 if same(proof, &rspauth) { Ok(ClientStep::Done) } else { Err(impostor()) }
             }
-            State::Over => Err(Refusal::new(Reason::SaslSequence, "a token behind the end of the exchange")),
+            State::Over => Err(Refusal::new(Reason::SaslSequence, "received a token after the exchange had ended")),
         }
     }
 
+    /// Computes the response to the server's challenge.
     fn answer(&mut self, challenge: &[u8]) -> Result<ClientStep, Refusal> {
         let d = Directives::parse(challenge).map_err(malformed)?;
         let offer = Offer::of(&d, self.login.names.host).map_err(malformed)?;
@@ -87,10 +92,11 @@ impl Client {
             uri: uri.as_bytes(),
             authzid: Some(&user),
         };
-        let broken = |NoMd5| Refusal::new(Reason::DigestFips, "OpenSSL offers no MD5 in this process");
+        let broken = |NoMd5| Refusal::new(Reason::DigestFips, "MD5 is not available from OpenSSL in this process");
         let hash = Ha1::of(&self.login.user, &host, self.login.password.reveal()).map_err(broken)?;
         let response = said.response(&hash).map_err(broken)?;
         let rspauth = said.rspauth(&hash).map_err(broken)?;
+        // The directives are in the same order as in the Java client's response.
         let mut out = Vec::new();
         if offer.utf8 {
             directives::plain(&mut out, "charset", "utf-8");
@@ -109,7 +115,7 @@ impl Client {
         Ok(ClientStep::Send(out))
     }
 
-    /// The user's name in the charset of the exchange.
+    /// Encodes the user name as UTF-8 if the server supports that, and as ISO 8859-1 otherwise.
     fn encode(&self, offer: &Offer<'_>) -> Result<Vec<u8>, Refusal> {
         let user = &self.login.user;
         if offer.utf8 {
@@ -117,11 +123,11 @@ impl Client {
         }
         let latin: Option<Vec<u8>> = user.chars().map(|c| u8::try_from(c).ok()).collect();
         latin
-            .ok_or_else(|| Refusal::new(Reason::DigestMalformed, "the server takes names of ISO 8859-1 only"))
+            .ok_or_else(|| Refusal::new(Reason::DigestMalformed, "the user name contains characters outside ISO 8859-1, which the server does not support"))
     }
 }
 
-/// What a challenge offers.
+/// The parameters of the server's challenge.
 struct Offer<'a> {
     realm: String,
     nonce: &'a [u8],
@@ -131,16 +137,16 @@ struct Offer<'a> {
 impl<'a> Offer<'a> {
     fn of(d: &'a Directives, host: &str) -> Result<Offer<'a>, Malformed> {
         if d.required("algorithm")? != b"md5-sess" {
-            return Err(Malformed("another algorithm than md5-sess"));
+            return Err(Malformed("an algorithm other than md5-sess"));
         }
         let auth = |qop: &[u8]| qop.split(|b| *b == b',').any(|one| one.trim_ascii() == b"auth");
         if d.one("qop")?.is_some_and(|qop| !auth(qop)) {
-            return Err(Malformed("no quality of protection auth"));
+            return Err(Malformed("a qop list that does not include auth"));
         }
         let utf8 = match d.one("charset")? {
             None => false,
             Some(b"utf-8") => true,
-            Some(_) => return Err(Malformed("another charset than utf-8")),
+            Some(_) => return Err(Malformed("a charset other than utf-8")),
         };
         let mut realms = d.all("realm");
         let realm = match (realms.next(), realms.next()) {
@@ -148,7 +154,7 @@ impl<'a> Offer<'a> {
             (Some(realm), None) => std::str::from_utf8(realm)
                 .ok()
                 .filter(|realm| !realm.chars().any(char::is_control))
-                .ok_or(Malformed("a realm that is no text"))?
+                .ok_or(Malformed("a realm that is not printable text"))?
                 .to_owned(),
             _ => return Err(Malformed("more than one realm")),
         };
@@ -157,9 +163,9 @@ impl<'a> Offer<'a> {
 }
 
 fn malformed(what: Malformed) -> Refusal {
-    Refusal::new(Reason::DigestMalformed, format!("the server's token has {}", what.0))
+    Refusal::new(Reason::DigestMalformed, format!("the server's token is invalid: {}", what.0))
 }
 
 fn impostor() -> Refusal {
-    Refusal::new(Reason::DigestRefused, "the server does not know this user's password: it is not ours")
+    Refusal::new(Reason::DigestRefused, "the server failed to prove that it knows this user's password, so it is not trusted")
 }

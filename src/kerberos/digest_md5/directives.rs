@@ -1,23 +1,27 @@
-//! Lists of `name=value` as challenges and responses carry them: RFC 2831, section 7.1.
+//! Parses and writes the comma-separated `name=value` lists that make up challenges and responses (RFC 2831,
+//! section 7.1). Each pair is called a directive.
+//!
+//! The parser is strict, and rejects input that different implementations could interpret differently. The
+//! one exception is that a quoted value may contain control characters, which the grammar forbids. Java
+//! accepts them, and real clients send them (a nonce padded with NUL bytes). Code that displays a value must
+//! reject control characters itself.
 //!
 //! # Invariants
 //!
-//! * Total, one pass, bounded: [`DIGEST_TOKEN`] bytes and [`DIGEST_DIRECTIVES`] directives.
-//! * Strict: a list that two readers could read in two ways is malformed.
-//! * A quoted value may hold control characters, which the grammar forbids: Java's reader takes them, and clients in the
-//!   field send them (a nonce padded with zero bytes). Whoever shows a value refuses them there.
+//! * Parsing takes a single pass and never panics. Input is limited to [`DIGEST_TOKEN`] bytes and
+//!   [`DIGEST_DIRECTIVES`] directives.
 
 use crate::limits::{DIGEST_DIRECTIVES, DIGEST_TOKEN};
 
-/// What is wrong with a list.
+/// The reason why a token is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Malformed(pub &'static str);
 
-/// The directives of a list, in order; names in lower case.
+/// The directives of a token, in order. Names are converted to lower case.
 pub struct Directives(Vec<(String, Vec<u8>)>);
 
 impl Directives {
-    /// Takes a list apart.
+    /// Parses a token.
     pub fn parse(text: &[u8]) -> Result<Directives, Malformed> {
         if text.len() > DIGEST_TOKEN {
             return Err(Malformed("too long"));
@@ -48,12 +52,12 @@ impl Directives {
         Ok(Directives(list))
     }
 
-    /// All values of a name.
+    /// Returns the values of all directives with this name.
     pub fn all(&self, name: &str) -> impl Iterator<Item = &[u8]> {
         self.0.iter().filter(move |(n, _)| n == name).map(|(_, v)| v.as_slice())
     }
 
-    /// The value of a name that may stand there once.
+    /// Returns the value of an optional directive. Fails if the directive appears more than once.
     pub fn one(&self, name: &str) -> Result<Option<&[u8]>, Malformed> {
         let mut values = self.all(name);
         let first = values.next();
@@ -63,12 +67,13 @@ impl Directives {
         }
     }
 
-    /// The value of a name that must stand there once.
+    /// Returns the value of a directive that must appear exactly once.
     pub fn required(&self, name: &str) -> Result<&[u8], Malformed> {
         self.one(name)?.ok_or(Malformed("a directive is missing"))
     }
 }
 
+/// The part of a token that has not been parsed yet.
 struct Rest<'a>(&'a [u8]);
 
 impl<'a> Rest<'a> {
@@ -87,7 +92,7 @@ impl<'a> Rest<'a> {
         self.while_is(|b| matches!(b, b' ' | b'\t' | b'\r' | b'\n'));
     }
 
-    /// Blanks and commas: empty elements of a list are allowed.
+    /// Skips whitespace and commas. The grammar allows empty list elements.
     fn separators(&mut self) {
         self.while_is(|b| matches!(b, b' ' | b'\t' | b'\r' | b'\n' | b','));
     }
@@ -102,7 +107,8 @@ impl<'a> Rest<'a> {
         (!token.is_empty()).then_some(token)
     }
 
-    /// A quoted string, the quote being next. A backslash stands for the byte behind it.
+    /// Reads a quoted string. The next byte must be the opening quote. A backslash escapes the byte that
+    /// follows it.
     fn quoted(&mut self) -> Result<Vec<u8>, Malformed> {
         let mut out = Vec::new();
         let mut bytes = self.0.iter().enumerate().skip(1);
@@ -120,12 +126,13 @@ impl<'a> Rest<'a> {
     }
 }
 
-/// Characters of a token (RFC 2616): no controls, no separators.
+/// Returns whether a byte may appear in an unquoted name or value (a `token` in RFC 2616). Control characters
+/// and separators may not.
 fn is_token(b: u8) -> bool {
     b.is_ascii_graphic() && !b"()<>@,;:\\\"/[]?={}".contains(&b)
 }
 
-/// `name="value"` with what a quoted string wants escaped.
+/// Appends the directive `name="value"`, escaping quotes and backslashes in the value.
 pub fn quote(out: &mut Vec<u8>, name: &str, value: &[u8]) {
     if !out.is_empty() {
         out.push(b',');
@@ -141,7 +148,7 @@ pub fn quote(out: &mut Vec<u8>, name: &str, value: &[u8]) {
     out.push(b'"');
 }
 
-/// `name=value` without quotes; the value is a token.
+/// Appends the directive `name=value`. The value must not need quoting.
 pub fn plain(out: &mut Vec<u8>, name: &str, value: &str) {
     if !out.is_empty() {
         out.push(b',');

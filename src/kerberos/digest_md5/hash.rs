@@ -1,18 +1,18 @@
-//! The hashes of RFC 2831, section 2.1.2.1, for `md5-sess` and `auth`.
+//! The digests of RFC 2831, section 2.1.2.1, for the algorithm `md5-sess` and the quality of protection
+//! `auth`.
 //!
-//! # Invariants
-//!
-//! * MD5 comes from OpenSSL: where that runs in FIPS mode, there is none, and the exchange fails.
+//! MD5 is provided by OpenSSL. If OpenSSL runs in FIPS mode, MD5 is unavailable and authentication fails.
 
 use openssl::hash::{Hasher, MessageDigest};
 use std::fmt;
 use zeroize::Zeroize;
 
-/// MD5 is not to be had.
+/// The error returned when OpenSSL does not provide MD5.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NoMd5;
 
-/// `H(user:realm:password)`: all that a server needs, as good as the password for this realm.
+/// The hash `H(user:realm:password)`. It is all that a server needs to store. Within its realm it is
+/// equivalent to the password, so it is never printed and is zeroed on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Ha1([u8; 16]);
 
@@ -29,7 +29,8 @@ impl Drop for Ha1 {
 }
 
 impl Ha1 {
-    /// Of a user. Each part is hashed as ISO 8859-1 where it can be, as UTF-8 otherwise (section 2.1.2.1).
+    /// Computes the hash for a user. Each part is encoded as ISO 8859-1 if possible, and as UTF-8 otherwise
+    /// (section 2.1.2.1).
     pub fn of(user: &str, realm: &str, password: &str) -> Result<Ha1, NoMd5> {
         let mut password = octets(password);
         let hash = md5(&[&octets(user), b":", &octets(realm), b":", &password]);
@@ -38,38 +39,39 @@ impl Ha1 {
     }
 }
 
-/// The bytes of a text for [`Ha1::of`].
+/// Encodes text as ISO 8859-1 if possible, and as UTF-8 otherwise.
 fn octets(text: &str) -> Vec<u8> {
     let latin: Option<Vec<u8>> = text.chars().map(|c| u8::try_from(c).ok()).collect();
     latin.unwrap_or_else(|| text.as_bytes().to_vec())
 }
 
-/// What both sides have said, but for the password.
+/// The values from the challenge and the response that are hashed together with the password.
 pub struct Said<'a> {
-    /// The server's nonce, as text.
+    /// The server's nonce, as it appears in the challenge.
     pub nonce: &'a [u8],
-    /// The client's.
+    /// The client's nonce.
     pub cnonce: &'a [u8],
-    /// `digest-uri` as the client wrote it.
+    /// The `digest-uri`, exactly as the client sent it.
     pub uri: &'a [u8],
-    /// `authzid`, which is hashed where it is given.
+    /// The authorization id. It is part of the digest only if the client sent one.
     pub authzid: Option<&'a [u8]>,
 }
 
-/// The only nonce count there is: a nonce serves once.
+/// The nonce count. It is always 1, because a nonce is never reused.
 pub const NC: &str = "00000001";
 
 impl Said<'_> {
-    /// `response`, the client's proof.
+    /// Computes `response`, the client's proof that it knows the password.
     pub fn response(&self, ha1: &Ha1) -> Result<[u8; 32], NoMd5> {
         self.value(ha1, b"AUTHENTICATE:")
     }
 
-    /// `rspauth`, the server's.
+    /// Computes `rspauth`, the server's proof that it knows the password.
     pub fn rspauth(&self, ha1: &Ha1) -> Result<[u8; 32], NoMd5> {
         self.value(ha1, b":")
     }
 
+    /// Computes the `response-value` of the RFC. The two proofs differ only in `method`, the prefix of `A2`.
     fn value(&self, ha1: &Ha1, method: &[u8]) -> Result<[u8; 32], NoMd5> {
         let mut a1: Vec<&[u8]> = vec![&ha1.0, b":", self.nonce, b":", self.cnonce];
         if let Some(authzid) = self.authzid {
@@ -101,7 +103,7 @@ fn hex(bytes: [u8; 16]) -> [u8; 32] {
     out
 }
 
-/// Equality without a hint of where the first difference is.
+/// Compares two byte strings in a time that does not depend on where they differ.
 pub fn same(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && openssl::memcmp::eq(a, b)
 }

@@ -1,9 +1,7 @@
-//! The exchanges as a mechanism of rsasl, both sides.
+//! Adapts the client and server sides of DIGEST-MD5 to rsasl's mechanism interface.
 //!
-//! # Invariants
-//!
-//! * Nonces are the operating system's entropy; without it there is no exchange.
-//! * What goes wrong is a [`Refused`] or a [`Broken`].
+//! Nonces come from the operating system's random number generator, and the exchange fails if that is
+//! unavailable. Failures are reported as [`Refused`] or [`Broken`].
 
 use super::{Client, ClientStep, DigestConfig, Login, NONCE_BYTES, Server, Step};
 use crate::auth::reason::Reason;
@@ -16,7 +14,7 @@ use rsasl::registry::{Matches, Named, Side};
 use std::io::Write;
 use std::sync::Arc;
 
-/// Asked for by the server's side: who may log in.
+/// The rsasl property through which the server side obtains the configured users.
 pub struct DigestUsers;
 
 impl SizedProperty<'_> for DigestUsers {
@@ -24,7 +22,7 @@ impl SizedProperty<'_> for DigestUsers {
     const DESCRIPTION: &'static str = "users of DIGEST-MD5";
 }
 
-/// Asked for by the client's side: who logs in.
+/// The rsasl property through which the client side obtains its user name and password.
 pub struct DigestLogin;
 
 impl SizedProperty<'_> for DigestLogin {
@@ -32,10 +30,11 @@ impl SizedProperty<'_> for DigestLogin {
     const DESCRIPTION: &'static str = "user and password of DIGEST-MD5";
 }
 
-/// The registered name.
+/// The SASL name of the mechanism.
 pub const NAME: &Mechname = Mechname::const_new_unchecked(b"DIGEST-MD5");
 
-/// Both sides. The server speaks first; the user it logged in comes out as rsasl's `AuthId`.
+/// The mechanism, for both clients and servers. The server sends the first challenge, and reports the
+/// authenticated user through rsasl's `AuthId` property.
 pub static DIGEST_MD5: Mechanism = Mechanism::build(
     NAME,
     0,
@@ -50,6 +49,7 @@ fn start_client() -> Result<Box<dyn Authentication>, SASLError> {
     Ok(Box::<ClientSide>::default())
 }
 
+/// Identifies this mechanism to rsasl's selection by name.
 struct This;
 
 impl Named for This {

@@ -1,4 +1,5 @@
-//! DIGEST-MD5 (RFC 2831) as Java's ZooKeeper speaks it, for both roles.
+//! The SASL mechanism DIGEST-MD5 (RFC 2831), client and server, compatible with ZooKeeper's Java
+//! implementation.
 //!
 //! ```text
 //! client                               server
@@ -8,15 +9,17 @@
 //!                                  <-  rspauth
 //! ```
 //!
-//! The exchanges are pure: nonces come in, tokens and verdicts come out. [`mechanism`] makes rsasl
-//! mechanisms of them.
+//! Both sides are state machines without I/O. The caller supplies the nonce and the peer's tokens, and gets
+//! back the tokens to send and the result. [`mechanism`] adapts them to rsasl.
+//!
+//! The only supported quality of protection is `auth`. There is no SASL security layer, and encryption is
+//! left to TLS.
 //!
 //! # Invariants
 //!
-//! * A challenge is answered once: whatever the answer, the server looks at no second one.
-//! * The server holds hashes (HA1), not passwords, and compares in constant time.
-//! * An unknown user and a wrong password differ neither in words nor in the work that is done.
-//! * Quality of protection is `auth` alone: no security layer, encryption is TLS's task.
+//! * The server accepts at most one response to a challenge, whether or not that response is correct.
+//! * The server stores password hashes (HA1) rather than passwords, and compares digests in constant time.
+//! * An unknown user and a wrong password produce the same error and take the same amount of work.
 
 mod client;
 mod directives;
@@ -32,35 +35,36 @@ pub use client::{Client, ClientStep, Login};
 pub use server::{Server, Step};
 pub use users::DigestConfig;
 
-/// Bytes of a nonce before its text form (Base64, 32 characters).
+/// The number of random bytes in a nonce. Its Base64 form has 32 characters.
 pub const NONCE_BYTES: usize = 24;
 
-/// SASL service and host names of ZooKeeper's clients: `digest-uri` is `zookeeper/zk-sasl-md5`,
-/// and the host's name is the realm, too.
+/// The names used on client connections. They give the `digest-uri` `zookeeper/zk-sasl-md5`.
 pub const CLIENTS: Names = Names { service: "zookeeper", host: "zk-sasl-md5" };
 
-/// The same between servers.
+/// The names used between ensemble members.
 pub const QUORUM: Names = Names { service: "zookeeper-quorum", host: "zk-quorum-sasl-md5" };
 
-/// What both sides of an exchange call the service.
+/// The fixed SASL service and host names that both sides of an exchange must agree on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Names {
-    /// SASL protocol.
+    /// The SASL protocol name.
     pub service: &'static str,
-    /// SASL server name, which is the only realm.
+    /// The SASL server name. It is also used as the realm.
     pub host: &'static str,
 }
 
 impl Names {
-    /// `digest-uri`.
+    /// Returns the value of the `digest-uri` directive.
     fn uri(self) -> String {
         format!("{}/{}", self.service, self.host)
     }
 }
 
-/// May DIGEST-MD5 not be used? Always so in a build for FIPS; otherwise where `fips-mode=true` was
-/// written out (`written` is the value that was written, if one was). Java's default of true does
-/// not count: it would end clusters that work.
+/// Returns whether FIPS mode forbids DIGEST-MD5. That is the case in a FIPS build, and if `fips-mode=true` is
+/// set explicitly. `written` is the explicit value of that key, if there is one.
+///
+/// ZooKeeper's default for `fips-mode` is `true`. The default is ignored here, because enforcing it would
+/// break clusters that currently use DIGEST-MD5.
 pub const fn forbidden(written: Option<bool>) -> bool {
     cfg!(feature = "fips") || matches!(written, Some(true))
 }

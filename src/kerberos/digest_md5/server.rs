@@ -1,9 +1,9 @@
-//! The server's side of an exchange.
+//! The server side of a DIGEST-MD5 exchange.
 //!
 //! # Invariants
 //!
-//! * One challenge, one answer: then the exchange is over, whatever the verdict.
-//! * `authzid` may repeat the user's name; nobody logs in as somebody else.
+//! * The exchange ends after the first response, whether or not that response is correct.
+//! * If the client sends an `authzid`, it must equal the user name. One user cannot act as another.
 
 use super::directives::{self, Directives, Malformed};
 use super::hash::{NC, NoMd5, Said, same};
@@ -14,16 +14,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use std::sync::Arc;
 
-/// What a token led to.
+/// The result of processing a token from the client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// Send this and wait for the answer.
+    /// Send this challenge and wait for the response.
     Challenge(Vec<u8>),
-    /// The user has proven its password. `last` is the server's own proof and is sent.
+    /// The client has proved that it knows the user's password.
     Done {
-        /// The name in the JAAS section.
+        /// The user name, as configured in the JAAS section.
         user: String,
-        /// `rspauth=...`.
+        /// The final token to send to the client, `rspauth=...`. It proves that the server also knows the
+        /// password.
         last: Vec<u8>,
     },
 }
@@ -35,7 +36,7 @@ enum State {
     Over,
 }
 
-/// One exchange with one client.
+/// One DIGEST-MD5 authentication of one client.
 #[derive(Debug)]
 pub struct Server {
     config: Arc<DigestConfig>,
@@ -44,16 +45,17 @@ pub struct Server {
 }
 
 impl Server {
-    /// An exchange with the users of `config`; `nonce` is fresh entropy.
+    /// Starts an exchange for the users in `config`. `nonce` must be random and must not be reused.
     pub fn new(config: Arc<DigestConfig>, nonce: [u8; NONCE_BYTES]) -> Server {
         Server { config, nonce: STANDARD.encode(nonce), state: State::Fresh }
     }
 
-    /// Looks at the client's next token: none or an empty one first, then its answer.
+    /// Processes the client's next token. The first token must be empty or `None`, and the second is the
+    /// response to the challenge.
     ///
     /// # Errors
     ///
-    /// Why the client is refused; `DIGEST_REFUSED` and `DIGEST_MALFORMED` among others.
+    /// Returns the reason why the client is refused, such as `DIGEST_REFUSED` or `DIGEST_MALFORMED`.
     pub fn step(&mut self, token: Option<&[u8]>) -> Result<Step, Refusal> {
         match std::mem::replace(&mut self.state, State::Over) {
             State::Fresh if token.unwrap_or_default().is_empty() => {
@@ -66,7 +68,8 @@ impl Server {
         }
     }
 
-    /// Java's challenge, byte for byte but for the nonce. Without `qop`, `auth` is meant.
+    /// Builds the challenge. Apart from the nonce, it is byte for byte the same as Java's. It has no `qop`
+    /// directive, which implies `auth`.
     fn challenge(&self) -> Vec<u8> {
         let mut out = Vec::new();
         directives::quote(&mut out, "realm", self.config.names.host.as_bytes());
@@ -89,7 +92,7 @@ impl Server {
         let (hash, known) = self.config.hash(user);
         let broken = |NoMd5| of(Refusal::new(Reason::DigestFips, "OpenSSL offers no MD5 in this process"));
         let wanted = said.response(hash).map_err(broken)?;
-        // Both are looked at in any case: the work is the same for names that are not there.
+        // `&` does not short-circuit, so an unknown user takes the same amount of work as a wrong password.
         let proven = same(&wanted, response) & known;
         if !proven {
             return Err(of(Refusal::new(
@@ -106,7 +109,8 @@ impl Server {
         Ok(Step::Done { user: user.to_owned(), last })
     }
 
-    /// What the answer says, as far as it fits our challenge.
+    /// Checks that the response matches this server's challenge, and extracts the values that go into the
+    /// digest.
     fn said<'a>(&self, d: &'a Directives) -> Result<Said<'a>, Malformed> {
         let names = self.config.names;
         if d.required("realm")? != names.host.as_bytes() {
@@ -130,7 +134,8 @@ impl Server {
     }
 }
 
-/// The name of who answers: UTF-8 where the answer says so, ISO 8859-1 otherwise.
+/// Decodes the user name in a response: as UTF-8 if the response declares that charset, and as ISO 8859-1
+/// otherwise.
 fn user(d: &Directives) -> Result<String, Malformed> {
     let name = d.required("username")?;
     let name: String = match d.one("charset")? {

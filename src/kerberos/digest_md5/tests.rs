@@ -1,4 +1,4 @@
-//! Exchanges of both sides with each other and with what Java was recorded to say.
+//! Tests the DIGEST-MD5 client and server against each other, and against tokens recorded from Java.
 
 use super::client::{Client, ClientStep, Login};
 use super::server::{Server, Step};
@@ -34,7 +34,7 @@ fn sent(step: ClientStep) -> Vec<u8> {
     }
 }
 
-/// The client's answer to the server's challenge, as text.
+/// Runs an exchange up to the client's response, and returns that response as text.
 fn answer(server: &mut Server, user: &str, password: &str) -> String {
     let mut client = client(user, password);
     let first = sent(client.step(None).unwrap());
@@ -60,7 +60,8 @@ fn both_sides_log_in_and_prove_themselves() {
     }
 }
 
-/// Java 3.9.5's client and server, recorded in tests/data/wire/setting-sasl.txt.
+/// Compares both sides with an exchange between the Java client and server of ZooKeeper 3.9.5, recorded in
+/// `tests/data/wire/setting-sasl.txt`.
 #[test]
 fn tokens_are_javas() {
     let text = include_str!("../../../tests/data/wire/setting-sasl.txt");
@@ -106,7 +107,7 @@ fn unknown_users_and_wrong_passwords_are_refused_alike() {
     assert_eq!(wrong.reason, Reason::DigestRefused);
     assert_eq!((wrong.reason, &wrong.detail), (unknown.reason, &unknown.detail));
     assert_eq!(wrong.who.as_deref(), Some("bob"));
-    // The hash behind unknown names opens nothing.
+    // The dummy hash that is used for unknown users must not authenticate anyone.
     assert_eq!(refusal("\n", "\n").reason, Reason::DigestMalformed);
     assert_eq!(refusal("", "\n").reason, Reason::DigestRefused);
 }
@@ -130,7 +131,8 @@ fn a_challenge_serves_once() {
     assert_eq!(reason(&mut early, &good), Reason::SaslSequence);
 }
 
-/// The crate `zookeeper-client` pads one nonce in sixteen so; Java's server takes them.
+/// The `zookeeper-client` crate pads about one nonce in sixteen with NUL bytes, and the Java server accepts
+/// them.
 #[test]
 fn a_nonce_of_the_client_may_end_in_zero_bytes() {
     let (mut server, mut client) = (server(), client("bob", "secret"));
@@ -167,7 +169,7 @@ fn answers_that_do_not_fit_are_refused() {
     }
 }
 
-/// A proof that was made for an authzid of somebody else is a proof, but no licence.
+/// A response with a valid digest is still refused if its `authzid` names another user.
 #[test]
 fn nobody_logs_in_as_somebody_else() {
     let mut server = server();
@@ -190,7 +192,7 @@ fn nobody_logs_in_as_somebody_else() {
     );
     let token = honest.replace("authzid=\"bob\"", "authzid=\"super\"").replace(&own, &forged);
     assert_eq!(reason(&mut server, &token), Reason::SaslAuthzid);
-    // Without an authzid (kazoo) the user is who it is.
+    // A client that sends no `authzid`, such as kazoo, is authenticated under its user name.
     let mut server = super::tests::server();
     server.step(None).unwrap();
     let without = text(said(None).response(&ha1).unwrap());
@@ -262,12 +264,14 @@ proptest! {
         let at = at % token.len();
         let harmless = String::from_utf8_lossy(&token).find("maxbuf").unwrap();
         prop_assume!(!(harmless..harmless + 13).contains(&at));
-        // The case of directives' names and of the digest-uri's letters is free; the latter is hashed.
+        // Skip changes that only flip the case of a letter, because directive names are case-insensitive. So
+        // is the `digest-uri`, although its exact spelling is hashed.
         prop_assume!(!token[at].eq_ignore_ascii_case(&(token[at] ^ change)));
         token[at] ^= change;
         let refused = server.step(Some(&token)).is_err();
         let text = String::from_utf8_lossy(&token).into_owned();
-        // A name that nobody reads may be anything; what it named is then missing or optional.
+        // Unknown directives are ignored. Corrupting the name of an optional directive therefore only makes
+        // it absent, and the response stays valid.
         let optional = !text.contains("qop=") || !text.contains("charset=") || text.contains(", ") || text.contains(",,");
         prop_assert!(refused || optional, "{text}");
     }

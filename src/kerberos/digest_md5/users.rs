@@ -1,9 +1,10 @@
-//! Who may log in to a server by DIGEST-MD5: a JAAS section with DigestLoginModule.
+//! The users who may authenticate with DIGEST-MD5, taken from the `DigestLoginModule` of a JAAS section.
 //!
 //! # Invariants
 //!
-//! * Passwords are hashed when the section is read and not kept.
-//! * There is a hash for every name anybody may ask for: unknown ones get one that no password has.
+//! * Passwords are hashed when the section is read. Only the hashes are stored here.
+//! * Looking up a name always yields a hash. An unknown name gets a dummy hash, so that it takes as long to
+//!   refuse as a wrong password.
 
 use super::hash::{Ha1, NoMd5};
 use super::{CLIENTS, Names, QUORUM};
@@ -12,10 +13,10 @@ use crate::config::settings::Secret;
 use crate::limits::DIGEST_NAME;
 use std::collections::BTreeMap;
 
-/// The user that is ZooKeeper's super user when it logs in by DIGEST-MD5.
+/// The DIGEST-MD5 user that ZooKeeper treats as the superuser.
 const SUPER: &str = "super";
 
-/// The users of a server and the names of its exchange.
+/// A server's DIGEST-MD5 users, and the service names that it expects.
 #[derive(Clone, Debug)]
 pub struct DigestConfig {
     pub(super) names: Names,
@@ -24,22 +25,23 @@ pub struct DigestConfig {
 }
 
 impl DigestConfig {
-    /// The users of a section for clients (`Server`). A `super_password`
-    /// (`SASLAuthenticationProvider.superPassword`) takes the place of the password that the section gives
-    /// to `super`; it makes no such user where the section has none, as in Java.
+    /// Reads the users for client connections from a module of the `Server` section.
+    ///
+    /// `super_password` (`SASLAuthenticationProvider.superPassword`) overrides the password of the user
+    /// `super`. As in Java, it does not create that user if the section lacks it.
     ///
     /// # Errors
     ///
-    /// A name that cannot be one, or no MD5 in this process: the text says what to do.
+    /// Fails if a user name is invalid or MD5 is unavailable. The message includes the remedy.
     pub fn of_clients(module: &LoginModule, super_password: Option<&Secret>) -> Result<DigestConfig, String> {
         DigestConfig::new(CLIENTS, module, super_password)
     }
 
-    /// The users of a section for servers (`QuorumServer`).
+    /// Reads the users for connections between members from a module of the `QuorumServer` section.
     ///
     /// # Errors
     ///
-    /// As [`DigestConfig::of_clients`].
+    /// The same as for [`DigestConfig::of_clients`].
     pub fn of_quorum(module: &LoginModule) -> Result<DigestConfig, String> {
         DigestConfig::new(QUORUM, module, None)
     }
@@ -60,27 +62,29 @@ impl DigestConfig {
             let hash = Ha1::of(name, names.host, password.reveal()).map_err(no_md5)?;
             users.insert(name.to_owned(), hash);
         }
-        // No name has a line feed in it, so this is nobody's hash; an attempt on it costs the same as any other.
+        // A user name cannot contain a line feed, so this hash belongs to no real user. Checking a response
+        // against it takes as long as checking against a real one.
         let nobody = Ha1::of("\n", names.host, "\n").map_err(no_md5)?;
         Ok(DigestConfig { names, users, nobody })
     }
 
-    /// How many users there are.
+    /// Returns the number of users.
     pub fn len(&self) -> usize {
         self.users.len()
     }
 
-    /// Is there no user at all?
+    /// Returns whether there are no users.
     pub fn is_empty(&self) -> bool {
         self.users.is_empty()
     }
 
-    /// Is there a user `super`, who has all rights?
+    /// Returns whether the user `super` exists. That user has all permissions.
     pub fn has_super(&self) -> bool {
         self.users.contains_key(SUPER)
     }
 
-    /// The hash of a name, and whether it is a user's.
+    /// Returns the hash for a user name, and whether that user exists. For an unknown user, returns the dummy
+    /// hash.
     pub(super) fn hash(&self, name: &str) -> (&Ha1, bool) {
         match self.users.get(name) {
             Some(hash) => (hash, true),
@@ -89,17 +93,18 @@ impl DigestConfig {
     }
 }
 
-/// Names with an `@` look like Kerberos principals and would share their ids.
+/// Checks that a user name is valid. A name with an `@` is rejected, because it could get the same ACL id as
+/// a Kerberos principal.
 fn check_name(name: &str) -> Result<(), String> {
     let wrong = |what: &str| {
         let shown: String = name.chars().take(40).flat_map(char::escape_default).collect();
-        Err(format!("DigestLoginModule: the user of user_{shown} {what}; rename it"))
+        Err(format!("DigestLoginModule: the entry user_{shown} {what}; rename it"))
     };
     match name {
-        "" => wrong("has no name"),
-        _ if name.len() > DIGEST_NAME => wrong("has too long a name"),
-        _ if name.contains('@') => wrong("has an @ in its name, which is a Kerberos principal's"),
-        _ if name.chars().any(char::is_control) => wrong("has a control character in its name"),
+        "" => wrong("has an empty user name"),
+        _ if name.len() > DIGEST_NAME => wrong("has a user name that is too long"),
+        _ if name.contains('@') => wrong("has an @ in its user name, which is reserved for Kerberos principals"),
+        _ if name.chars().any(char::is_control) => wrong("has a control character in its user name"),
         _ => Ok(()),
     }
 }

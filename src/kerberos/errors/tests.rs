@@ -1,8 +1,4 @@
-//! Every code of libkrb5 that a client can cause, and what becomes of it.
-//!
-//! # Invariants
-//!
-//! * As of the module under test.
+//! Tests how the libkrb5 error codes that a client can trigger are translated into refusals.
 
 use libgssapi::error::MajorFlags;
 
@@ -17,7 +13,7 @@ fn request(service: &str, kvno: u32, enctype: i32) -> ApReq<'static> {
     ApReq { service: service.to_owned(), realm: "R".to_owned(), ticket: sealed, authenticator: sealed }
 }
 
-/// Keys 3 and 4 of the service, of type 18.
+/// Returns a keytab with versions 3 and 4 of the service's key, both of encryption type 18 (AES-256).
 fn keytab() -> Keytab {
     let key = |kvno| Entry {
         name: SERVICE.to_owned(),
@@ -52,14 +48,14 @@ fn explain(given: &Given<'_>) -> AuthError {
 fn refused(no: AuthError) -> (Reason, String) {
     match no {
         AuthError::Refused(refusal) => (refusal.reason, refusal.detail),
-        AuthError::Broken(refusal) => panic!("not the client's fault: {refusal:?}"),
+        AuthError::Broken(refusal) => panic!("expected Refused, got Broken: {refusal:?}"),
     }
 }
 
 fn broken(no: AuthError) -> (Reason, String) {
     match no {
         AuthError::Broken(refusal) => (refusal.reason, refusal.detail),
-        AuthError::Refused(refusal) => panic!("the client's fault: {refusal:?}"),
+        AuthError::Refused(refusal) => panic!("expected Broken, got Refused: {refusal:?}"),
     }
 }
 
@@ -92,7 +88,7 @@ fn codes_have_their_reasons() {
     }
     assert_eq!(reason(routine::DEFECTIVE_TOKEN << 16, 0), Reason::KrbBadToken);
     assert_eq!(reason(routine::CREDENTIALS_EXPIRED << 16, 0), Reason::KrbTicketExpired);
-    // The replay cache and other files are ours.
+    // Replay cache errors and `errno` values are server-side problems.
     for minor in [*krb5::RC.start(), 2, 13, 28] {
         assert_eq!(broken(explain(&given(FAILURE, minor, None))).0, Reason::KrbOther, "{minor}");
     }
@@ -115,7 +111,7 @@ fn a_missing_key_is_told_with_what_there_is() {
     assert_eq!(reason, Reason::KrbWrongService);
     assert!(text.contains("zookeeper/zk2@R") && text.ends_with("the keytab has zookeeper/zk1@R"), "{text}");
     assert_eq!(refused(case(SERVICE, 2, 18, None)).0, Reason::KrbNoKey, "an old key");
-    assert_eq!(broken(case(SERVICE, 5, 18, None)).0, Reason::KrbNoKey, "a newer key: the keytab is behind");
+    assert_eq!(broken(case(SERVICE, 5, 18, None)).0, Reason::KrbNoKey, "a newer key: the keytab is out of date");
     let (reason, text) = refused(case(SERVICE, 4, 17, None));
     assert_eq!(reason, Reason::KrbNoKey, "another type");
     assert!(

@@ -1,31 +1,27 @@
-//! From a login module of a JAAS section to what a login is made with.
-//!
-//! # Invariants
-//!
-//! * What is missing is named with its cure.
+//! Derives a client's credentials from a JAAS login module.
 
 use super::Credentials;
 use crate::config::jaas::{Kerberos, LoginModule, Module};
 use crate::kerberos::keytab_of;
 
-/// The credentials of a login module.
+/// Returns the credentials that a login module configures.
 ///
 /// # Errors
 ///
-/// What is missing in it.
+/// Fails if the module is unsupported or incomplete. The message says what to change.
 pub fn of_module(module: &LoginModule) -> Result<Credentials, String> {
     match module.module() {
         Module::Digest => {
             let (user, password) =
-                module.digest_login().ok_or("DigestLoginModule needs username and password")?;
+                module.digest_login().ok_or("DigestLoginModule needs the options username and password")?;
             Ok(Credentials::Password { user: user.to_owned(), password: password.clone() })
         }
         Module::Kerberos | Module::IbmKerberos => {
-            let kerberos = module.kerberos().ok_or("no Kerberos module")?;
+            let kerberos = module.kerberos().ok_or("the module is not a Kerberos login module")?;
             of_kerberos(kerberos)
         }
         Module::Other => Err(format!(
-            "{} is no login module that is known: Krb5LoginModule or DigestLoginModule",
+            "the login module {} is not supported; use Krb5LoginModule or DigestLoginModule",
             module.class
         )),
     }
@@ -33,9 +29,9 @@ pub fn of_module(module: &LoginModule) -> Result<Credentials, String> {
 
 fn of_kerberos(kerberos: Kerberos) -> Result<Credentials, String> {
     if !kerberos.initiates {
-        return Err("this module only accepts (isInitiator=false); a client has to initiate".to_owned());
+        return Err("the module has isInitiator=false, so it cannot authenticate to a server; remove that option".to_owned());
     }
-    // A client that has both, tickets and a default keytab that it did not name, uses its tickets.
+    // If the module enables the ticket cache and also a keytab without naming one, prefer the ticket cache.
     let keytab = keytab_of(&kerberos).filter(|_| !(kerberos.default_keytab && kerberos.use_ticket_cache));
     match (keytab, kerberos.principal, kerberos.use_ticket_cache) {
         (Some(path), Some(principal), _) => Ok(Credentials::Keytab { path, principal }),
@@ -45,8 +41,8 @@ fn of_kerberos(kerberos: Kerberos) -> Result<Credentials, String> {
         }
         (Some(_), None, _) => Err("a keytab needs a principal: add principal=\"...\"".to_owned()),
         (None, _, false) => {
-            Err("neither a keytab (useKeyTab=true keyTab=...) nor useTicketCache=true, and nobody is asked for a \
-                 password"
+            Err("the module has no credentials, and prompting for a password is not supported; add \
+                 useKeyTab=true keyTab=... or useTicketCache=true"
                 .to_owned())
         }
     }

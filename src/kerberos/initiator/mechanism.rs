@@ -1,4 +1,4 @@
-//! The client's side of GSSAPI (RFC 4752) as a mechanism of rsasl.
+//! The client side of the SASL GSSAPI mechanism (RFC 4752), as an rsasl mechanism.
 //!
 //! ```text
 //! client                    server
@@ -9,10 +9,13 @@
 //! layer "none", wrapped ->
 //! ```
 //!
+//! The client never selects a security layer, sends no authorization id, and does not delegate its
+//! credentials.
+//!
 //! # Invariants
 //!
-//! * No security layer is taken, no authorization id is sent, nothing is delegated.
-//! * Where mutual authentication is asked for, a server that has not proven itself gets no further token.
+//! * If mutual authentication is required, the exchange does not continue unless the server has authenticated
+//!   itself.
 
 use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
@@ -30,25 +33,25 @@ use rsasl::registry::{Matches, Named, Side};
 use std::io::Write;
 use std::sync::Mutex;
 
-/// Asked for by the mechanism: with what, and to whom.
+/// The rsasl property through which the mechanism obtains the client's credential and the server's name.
 pub struct GssLogin;
 
 /// The value of [`GssLogin`].
 #[derive(Clone, Debug)]
 pub struct Login {
-    /// Whose tickets.
+    /// The credential that holds the client's tickets.
     pub credential: Cred,
     pub service: Service,
-    /// Must the server prove itself?
+    /// Whether the server must also authenticate itself.
     pub mutual: bool,
 }
 
-/// How the service is named to GSSAPI.
+/// The server's name, as it is passed to GSSAPI.
 #[derive(Clone, Debug)]
 pub enum Service {
-    /// By its full principal.
+    /// A full Kerberos principal.
     Principal(String),
-    /// `service@host`: libkrb5 finds realm and canonical name.
+    /// A name of the form `service@host`. libkrb5 canonicalizes the host and determines the realm.
     OfHost(String),
 }
 
@@ -73,10 +76,10 @@ impl SizedProperty<'_> for GssLogin {
     const DESCRIPTION: &'static str = "credentials and service of GSSAPI";
 }
 
-/// The registered name.
+/// The SASL name of the mechanism.
 pub const NAME: &Mechname = Mechname::const_new_unchecked(b"GSSAPI");
 
-/// The client's side; the client speaks first.
+/// The client side of the mechanism. The client sends the first token.
 pub static GSSAPI_CLIENT: Mechanism =
     Mechanism::build(NAME, 300, Some(start), None, Side::Client, |_| Some(Matches::<This>::name()), |_| true);
 
@@ -84,6 +87,7 @@ fn start() -> Result<Box<dyn Authentication>, SASLError> {
     Ok(Box::<ClientSide>::default())
 }
 
+/// Identifies this mechanism to rsasl's selection by name.
 struct This;
 
 impl Named for This {
@@ -92,15 +96,20 @@ impl Named for This {
     }
 }
 
-/// RFC 4752: "no security layer", as a bit of the offer and as the choice.
+/// The bit that means "no security layer", both in the server's offer and in the client's choice (RFC 4752).
 const NO_LAYER: u8 = 1;
 
+/// The progress of the exchange.
+///
+/// rsasl requires a mechanism to be `Sync`, and a GSSAPI context is not. The mutexes exist only to satisfy
+/// that bound and are never locked.
 #[derive(Default)]
 enum ClientSide {
     #[default]
     Fresh,
-    /// Contexts are not to be shared between threads: the lock is never waited for, `get_mut` takes it.
+    /// The security context is being established.
     Context(Mutex<ClientCtx>, Login),
+    /// The context is established, and the server's offer of security layers comes next.
     Layer(Mutex<ClientCtx>),
     Over,
 }
@@ -125,13 +134,13 @@ impl Authentication for ClientSide {
                 writer.write_all(&choose(&mut context, input)?)?;
                 Ok(State::Finished(MessageSent::Yes))
             }
-            ClientSide::Over => Err(refused(Reason::SaslSequence, "a token behind the end")),
+            ClientSide::Over => Err(refused(Reason::SaslSequence, "received a token after the exchange had ended")),
         }
     }
 }
 
 impl ClientSide {
-    /// One step of the context.
+    /// Performs one step of establishing the security context, and writes the resulting token.
     fn advance(
         &mut self,
         mut context: Mutex<ClientCtx>,
@@ -146,9 +155,11 @@ impl ClientSide {
             *self = ClientSide::Context(context, login);
             return Ok(State::Running);
         }
+        // Requesting mutual authentication does not guarantee it. The flags of the established context show
+        // whether it took place.
         let proven = gss.flags().is_ok_and(|flags| flags.contains(CtxFlags::GSS_C_MUTUAL_FLAG));
         if login.mutual && !proven {
-            return Err(refused(Reason::KrbOther, "the server has not proven who it is"));
+            return Err(refused(Reason::KrbOther, "the server did not authenticate itself, but mutual authentication is required"));
         }
         *self = ClientSide::Layer(context);
         Ok(State::Running)
@@ -164,17 +175,18 @@ fn begin(login: &Login) -> Result<ClientCtx, SessionError> {
     Ok(ClientCtx::new(Some(login.credential.clone()), target, flags, Some(GSS_MECH_KRB5)))
 }
 
-/// Looks at the server's offer and takes "no layer".
+/// Checks that the server's offer allows "no security layer", and returns the wrapped token that selects it.
 fn choose(context: &mut ClientCtx, input: &[u8]) -> Result<Vec<u8>, SessionError> {
-    let offer = unwrap(context, input).map_err(|e| failed(e, "the offer of layers"))?;
+    let offer = unwrap(context, input).map_err(|e| failed(e, "unwrapping the server's offer of security layers"))?;
     let &[layers, _, _, _] = offer.as_slice() else {
-        return Err(refused(Reason::KrbBadToken, "the server's offer of layers is not 4 bytes long"));
+        return Err(refused(Reason::KrbBadToken, "the server's offer of security layers is not 4 bytes long"));
     };
     if layers & NO_LAYER == 0 {
-        let text = "the server insists on a SASL security layer; set its quality of protection to auth";
+        let text = "the server requires a SASL security layer, which is not supported; set the server's \
+             quality of protection to auth";
         return Err(refused(Reason::SaslLayer, text));
     }
-    let choice = context.wrap(false, &[NO_LAYER, 0, 0, 0]).map_err(|e| failed(e, "the choice of a layer"))?;
+    let choice = context.wrap(false, &[NO_LAYER, 0, 0, 0]).map_err(|e| failed(e, "wrapping the choice of a security layer"))?;
     Ok(choice.to_vec())
 }
 
@@ -182,14 +194,16 @@ fn refused(reason: Reason, text: &str) -> SessionError {
     Refused(Refusal::new(reason, text)).into()
 }
 
-/// A failure of GSSAPI, told on the thread that saw it: MIT keeps the text per thread.
+/// Converts a GSSAPI error into a refusal. This must run on the thread that got the error, because MIT
+/// Kerberos stores the error message per thread.
 fn failed(error: GssError, what: &str) -> SessionError {
     let text = error.to_string();
     let reason = reason(&text);
     Refused(Refusal::new(reason, format!("{what}: {text}"))).into()
 }
 
-/// GSSAPI has one code for most failures: the text of the Kerberos library tells them apart.
+/// Classifies a failure by the text of the library's message, because GSSAPI uses the same major status for
+/// most failures.
 fn reason(text: &str) -> Reason {
     for (part, reason) in [
         ("Server not found", Reason::KrbWrongService),

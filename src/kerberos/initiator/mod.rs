@@ -1,12 +1,15 @@
-//! Logins outward: by keytab, by ticket cache, by password.
+//! The client side of SASL: authenticates this process to a server with a keytab, a ticket cache or a
+//! password. The command-line tools use it, and so do members that connect to other members.
 //!
-//! An [`Initiator`] keeps the credentials alive; a [`Conversation`] is one login at one server. Both block on
-//! KDC and resolver: they belong on a thread of their own, never on the reactor.
+//! An [`Initiator`] holds the credentials and keeps its tickets valid. A [`Conversation`] is one
+//! authentication to one server. Both may block on the KDC or on DNS, so they must not be called on a thread
+//! of the async runtime.
 //!
 //! # Invariants
 //!
-//! * A login that was asked for either succeeds or fails: nobody goes on without one unseen.
-//! * Mechanisms come from the explicit list [`MECHANISMS`].
+//! * If authentication is configured and cannot be performed, the caller gets an error. There is no silent
+//!   fallback to an unauthenticated connection.
+//! * Only the mechanisms in `MECHANISMS` are used, never those in rsasl's global registry.
 
 mod credentials;
 pub mod mechanism;
@@ -30,58 +33,60 @@ use rsasl::prelude::{
 };
 use std::path::PathBuf;
 
-/// The mechanisms that a client knows.
+/// The mechanisms that the client side supports.
 static MECHANISMS: [Mechanism; 2] = [GSSAPI_CLIENT, DIGEST_MD5];
 
-/// What a login is made with.
+/// The credentials that a client authenticates with.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Credentials {
-    /// A key of a keytab.
+    /// A Kerberos key in a keytab.
     Keytab {
-        /// The file.
+        /// The path of the keytab.
         path: PathBuf,
-        /// Whose key.
+        /// The principal to authenticate as.
         principal: String,
     },
-    /// Tickets that somebody else asked for (kinit).
+    /// Kerberos tickets that another program, such as `kinit`, has obtained.
     TicketCache {
-        /// `FILE:`, `DIR:`, `KEYRING:` or `KCM:` and a name; `None` is this user's default.
+        /// The name of the cache, with a prefix such as `FILE:`, `DIR:`, `KEYRING:` or `KCM:`. `None` selects
+        /// the user's default cache.
         name: Option<String>,
-        /// Whose tickets are expected in it, if that was said.
+        /// The principal that the tickets must belong to, if one is configured.
         principal: Option<String>,
     },
-    /// A name and a password (DIGEST-MD5).
+    /// A user name and password for DIGEST-MD5.
     Password {
-        /// The name.
+        /// The user name.
         user: String,
         password: Secret,
     },
 }
 
-/// A login outward, as it is configured.
+/// The settings for authenticating to a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Outward {
-    /// With what.
     pub credentials: Credentials,
-    /// To which service (Kerberos).
+    /// For Kerberos: how to derive the server's principal.
     pub service: ServiceRule,
-    /// To which service (DIGEST-MD5).
+    /// For DIGEST-MD5: the names of the service.
     pub names: Names,
-    /// Must the server prove itself, too (Kerberos)?
+    /// For Kerberos: whether the server must also authenticate itself.
     pub mutual: bool,
-    /// `fips-mode`, if it was written out.
+    /// The value of `fips-mode`, if it is set explicitly.
     pub fips: Option<bool>,
 }
 
-/// Logs in, again and again.
+/// Starts any number of authentications with the same credentials.
 #[derive(Debug)]
 pub struct Initiator {
     outward: Outward,
+    /// `None` if the credentials are a password.
     tickets: Option<Tickets>,
 }
 
 impl Initiator {
-    /// Nothing is read or asked before the first [`Initiator::begin`].
+    /// Creates an initiator. No file is read and no KDC is contacted until the first call to
+    /// [`Initiator::begin`].
     pub fn new(outward: Outward) -> Initiator {
         let source = match outward.credentials.clone() {
             Credentials::Keytab { path, principal } => Some(Source::Keytab { path, principal }),
@@ -91,21 +96,23 @@ impl Initiator {
         Initiator { outward, tickets: source.map(Tickets::new) }
     }
 
-    /// Begins a login at a host. May block on the KDC and on the resolver.
+    /// Starts an authentication to the server at `host`. May block on the KDC or on DNS.
     ///
     /// # Errors
     ///
-    /// There are no usable credentials: why, and what helps.
+    /// Fails if there are no usable credentials. The refusal gives the cause and the remedy.
     pub fn begin(&self, host: &str) -> Result<Conversation, Refusal> {
         self.converse(&self.outward.service, host)
     }
 
-    /// Begins a login at another member of the ensemble, whose service name depends on its host. Members retry for as
-    /// long as they run, so the tickets are replaced if the other member does not accept this one.
+    /// Starts an authentication to another ensemble member, whose principal is given by `service`.
+    ///
+    /// If that member does not accept the ticket, the cached tickets are replaced. Members retry for as long
+    /// as they run, and would otherwise keep sending the same outdated ticket.
     ///
     /// # Errors
     ///
-    /// As [`Initiator::begin`].
+    /// The same as for [`Initiator::begin`].
     pub fn begin_for(&self, service: &ServiceRule, host: &str) -> Result<Conversation, Refusal> {
         let mut conversation = self.converse(service, host)?;
         conversation.offer = self.tickets.as_ref().map(Tickets::offer);
@@ -121,7 +128,7 @@ impl Initiator {
             }
             (None, Credentials::Password { user, password }) => {
                 if forbidden(self.outward.fips) {
-                    let text = "DIGEST-MD5 is forbidden in FIPS mode; log in with Kerberos";
+                    let text = "DIGEST-MD5 is not allowed in FIPS mode; use Kerberos instead";
                     return Err(Refusal::new(Reason::DigestFips, text).of(user));
                 }
                 let names = self.outward.names;
@@ -137,18 +144,22 @@ impl Initiator {
         Ok(Conversation { session, over: false, offer: None, _ticket: ready })
     }
 
+    /// Acquires a GSSAPI credential for the tickets in `ready`, and determines the server's name.
     fn ticket(&self, ready: &Ready, rule: &ServiceRule, host: &str) -> Result<GssPair, Refusal> {
         let credential = krb5_ffi::initiator(ready.cache())
             .map_err(|e| Refusal::new(Reason::KrbOther, format!("the ticket cannot be used: {e}")))?;
         let conf = Krb5Conf::of_process();
         let mutual = self.outward.mutual;
-        // libkrb5 itself asks for the typed name first and for the canonical one where the KDC does not know that.
+        // With `dns_canonicalize_hostname = fallback`, leave the name to libkrb5. It tries the host name as
+        // given, and then the canonical name if the KDC does not know the first.
         if rule.wants_canonical() && rule.realm.is_none() && conf.canonicalizes_as_fallback() {
             let service = Service::OfHost(format!("{}@{host}", rule.username));
             return Ok(GssPair { credential, service, mutual });
         }
-        // A host that the resolver does not know keeps the name that was typed.
+        // If the host name cannot be canonicalized, use it as given.
         let canonical = if rule.wants_canonical() { krb5_ffi::canonical_host(host).ok() } else { None };
+        // The client's own realm is the last resort, if krb5.conf has no realm for the host and no default
+        // realm.
         let own = ready.principal.rsplit_once('@').map_or("", |(_, realm)| realm);
         let realm_of = |host: &str| conf.realm_of(host).unwrap_or(own).to_owned();
         let service = Service::Principal(rule.name(host, canonical.as_deref(), realm_of));
@@ -156,7 +167,7 @@ impl Initiator {
     }
 }
 
-/// What the mechanisms ask for.
+/// The rsasl callback that supplies the credentials to the selected mechanism.
 enum Supply {
     Gss(GssPair),
     Digest(DigestPair),
@@ -177,36 +188,39 @@ impl SessionCallback for Supply {
     }
 }
 
-/// What a token of the server led to.
+/// The result of processing a token from the server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Next {
-    /// Send this; something comes back.
+    /// Send this token and wait for the server's next one.
     Send(Vec<u8>),
-    /// Send this; the server's verdict comes back, without a token.
+    /// Send this final token. The server replies with success or failure, but with no further token.
     Last(Vec<u8>),
-    /// The server has proven itself, nothing is sent.
+    /// The server has authenticated itself, and there is nothing more to send.
     Done,
 }
 
-/// One login at one server.
+/// One authentication to one server.
 pub struct Conversation {
     session: Session,
     over: bool,
-    /// The ticket, until the server has shown that it could read it.
+    /// Set until the server's first valid reply shows that it could decrypt the ticket. Dropping it before
+    /// then triggers a replacement of the tickets.
     offer: Option<Offer>,
-    /// Keeps the cache of the ticket in use, which a renewal or the initiator's end would otherwise free.
+    /// Keeps the ticket cache alive. Otherwise it could be destroyed during the exchange, by a renewal or by
+    /// dropping the `Initiator`.
     _ticket: Option<Ready>,
 }
 
 impl Conversation {
-    /// Looks at the server's token, which is `None` at the start. May block on the KDC.
+    /// Processes the server's next token. Pass `None` to start the exchange. May block on the KDC.
     ///
     /// # Errors
     ///
-    /// Why there is no login; nothing more is sent.
+    /// Returns the reason why authentication failed. The exchange has then ended, and nothing more may be
+    /// sent.
     pub fn step(&mut self, token: Option<&[u8]>) -> Result<Next, Refusal> {
         if self.over {
-            return Err(Refusal::new(Reason::SaslSequence, "a token behind the end of the exchange"));
+            return Err(Refusal::new(Reason::SaslSequence, "received a token after the exchange had ended"));
         }
         let mut out = Vec::new();
         let state = self.session.step(token, &mut out);

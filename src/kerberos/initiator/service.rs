@@ -1,24 +1,26 @@
-//! Which service a login asks a ticket for.
+//! Determines the server principal that a client requests a ticket for.
 //!
-//! # Invariants
+//! The rules are those of the Java client (`SaslServerPrincipal`, followed by `PrincipalName` in the JDK):
 //!
-//! * Pure: what the resolver and krb5.conf say comes in as arguments.
-//! * The rule is that of Java's client (`SaslServerPrincipal`, then `PrincipalName` of its GSSAPI): a principal that was
-//!   configured, or user name and host, the host in lower case. The realm is the one that was written, else the host's
-//!   (`[domain_realm]`, the default realm), never simply that of whoever logs in.
+//! * The name is the configured principal if there is one, and `<username>/<host>` otherwise. The host is
+//!   converted to lower case.
+//! * The realm is the configured one if there is one. Otherwise it is the realm of the host according to
+//!   `[domain_realm]`, or the default realm. It is not taken from the client's own principal.
+//!
+//! This module does no I/O. The caller passes in the results from DNS and krb5.conf.
 
 use std::net::IpAddr;
 
-/// What was configured about the service.
+/// The settings that determine the server's principal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ServiceRule {
-    /// `zookeeper.server.principal`: the whole name, with or without realm.
+    /// `zookeeper.server.principal`: the server's principal, with or without a realm.
     pub principal: Option<String>,
-    /// `zookeeper.sasl.client.username`: its first part otherwise.
+    /// `zookeeper.sasl.client.username`: the service name, used if `principal` is not set.
     pub username: String,
-    /// `zookeeper.sasl.client.canonicalize.hostname`: ask the resolver for the host's canonical name.
+    /// `zookeeper.sasl.client.canonicalize.hostname`: whether to use the host's canonical DNS name.
     pub canonicalize: bool,
-    /// `zookeeper.server.realm`.
+    /// `zookeeper.server.realm`: the server's realm, used if `principal` does not include one.
     pub realm: Option<String>,
 }
 
@@ -28,12 +30,13 @@ impl Default for ServiceRule {
     }
 }
 
-/// What stands for the host's name in a principal between servers.
+/// The placeholder for the host name in `quorum.auth.kerberos.servicePrincipal`.
 const HOST: &str = "_HOST";
 
 impl ServiceRule {
-    /// The rule between servers: `quorum.auth.kerberos.servicePrincipal`, whose `_HOST` is the lower-case name
-    /// of the server that is connected to.
+    /// Returns the rule for connecting to another ensemble member. `pattern` is the value of
+    /// `quorum.auth.kerberos.servicePrincipal`. If its host component is `_HOST`, that is replaced by `host`
+    /// in lower case.
     pub fn between_servers(pattern: &str, host: &str, realm: Option<String>) -> ServiceRule {
         let principal = match pattern.split_once('/') {
             Some((name, HOST)) => format!("{name}/{}", host.to_lowercase()),
@@ -46,13 +49,15 @@ impl ServiceRule {
         ServiceRule { principal: Some(principal), realm, ..ServiceRule::default() }
     }
 
-    /// Does [`ServiceRule::name`] want the canonical name of the host?
+    /// Returns whether [`ServiceRule::name`] needs the canonical name of the host.
     pub fn wants_canonical(&self) -> bool {
         self.principal.is_none() && self.canonicalize
     }
 
-    /// The full principal. `canonical`: what the resolver said, if it was asked; an address is no name, and the
-    /// host that was typed is taken instead. `realm_of`: the realm of a host.
+    /// Returns the server's full principal.
+    ///
+    /// `canonical` is the host's canonical name, if it was looked up. It is ignored in favor of `host` if it
+    /// is just an IP address. `realm_of` maps a host to its realm.
     pub fn name(&self, host: &str, canonical: Option<&str>, realm_of: impl Fn(&str) -> String) -> String {
         let name = match &self.principal {
             Some(principal) => principal.clone(),

@@ -1,9 +1,10 @@
-//! Carries a question to a KDC, by TCP or UDP, and says how long the answer took.
+//! Sends a request to a KDC over TCP or UDP, and measures the response time.
 //!
 //! # Invariants
 //!
-//! * Every wait is bounded by the caller's time limit, the resolver's included.
-//! * An answer is at most [`KDC_ANSWER_BYTES`] long.
+//! * Every blocking operation, including DNS resolution, has the caller's timeout. The timeout applies to
+//!   each operation separately.
+//! * At most [`KDC_ANSWER_BYTES`] bytes of a reply are read.
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -14,12 +15,12 @@ use std::time::{Duration, Instant};
 use super::reply::{Answer, read};
 use crate::limits::KDC_ANSWER_BYTES;
 
-/// How a question travels.
+/// The transport protocol used to reach a KDC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Transport {
-    /// With a length before each message.
+    /// Each message is preceded by its 4-byte length.
     Tcp,
-    /// One datagram each way.
+    /// Each message is a single datagram.
     Udp,
 }
 
@@ -32,39 +33,40 @@ impl fmt::Display for Transport {
     }
 }
 
-/// What came of a question.
+/// The result of one request to a KDC.
 #[derive(Debug)]
 pub struct Asked {
-    /// The answer, or why there is none.
+    /// The KDC's response, or the reason why there is none.
     pub answer: Result<Answer, String>,
-    /// Time until then.
+    /// The time from the start of the request to the response or the failure.
     pub took: Duration,
 }
 
-/// The addresses of a host; the resolver gets no longer than `limit`.
+/// Resolves a host name, waiting at most `limit`.
 ///
 /// # Errors
 ///
-/// What the resolver said.
+/// Fails if the lookup fails, times out or returns no address.
 pub fn addresses(host: &str, port: u16, limit: Duration) -> Result<Vec<SocketAddr>, String> {
     let (sender, receiver) = mpsc::channel();
     let host = host.to_owned();
+    // The system resolver has no timeout parameter, so run it on a thread that can be abandoned.
     let resolver = std::thread::Builder::new().name("resolver".to_owned());
     let resolve = move || {
         let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect::<Vec<_>>);
-        // Nobody listens any more if this took too long.
+        // The receiver is gone if the caller has timed out.
         let _ = sender.send(found);
     };
     resolver.spawn(resolve).map_err(|e| e.to_string())?;
     match receiver.recv_timeout(limit) {
-        Ok(Ok(found)) if found.is_empty() => Err("the resolver knows no address".to_owned()),
+        Ok(Ok(found)) if found.is_empty() => Err("the host name resolves to no address".to_owned()),
         Ok(Ok(found)) => Ok(found),
         Ok(Err(why)) => Err(why.to_string()),
-        Err(_) => Err(format!("the resolver did not answer within {} s", limit.as_secs())),
+        Err(_) => Err(format!("the DNS lookup did not complete within {} s", limit.as_secs())),
     }
 }
 
-/// Asks a KDC.
+/// Sends an encoded request to a KDC and waits for the response.
 pub fn ask(kdc: SocketAddr, transport: Transport, message: &[u8], limit: Duration) -> Asked {
     let begun = Instant::now();
     let bytes = match transport {
@@ -72,7 +74,7 @@ pub fn ask(kdc: SocketAddr, transport: Transport, message: &[u8], limit: Duratio
         Transport::Udp => udp(kdc, message, limit),
     };
     let answer = match bytes {
-        Ok(bytes) => read(&bytes).ok_or_else(|| "what answers there is no KDC".to_owned()),
+        Ok(bytes) => read(&bytes).ok_or_else(|| "the response is not a Kerberos message, so this is not a KDC".to_owned()),
         Err(why) if matches!(why.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
             Err(format!("no answer within {} ms", limit.as_millis()))
         }
@@ -92,7 +94,7 @@ fn tcp(kdc: SocketAddr, message: &[u8], limit: Duration) -> io::Result<Vec<u8>> 
     stream.read_exact(&mut head)?;
     let length = usize::try_from(u32::from_be_bytes(head)).unwrap_or(usize::MAX);
     if length > KDC_ANSWER_BYTES {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "what answers there is no KDC"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the response is not a Kerberos message, so this is not a KDC"));
     }
     let mut answer = vec![0; length];
     stream.read_exact(&mut answer)?;

@@ -1,8 +1,5 @@
-//! The DER that an AS-REQ is made of.
-//!
-//! # Invariants
-//!
-//! * What is written is DER: definite lengths, shortest form.
+//! Encodes the DER elements that make up an AS-REQ. As DER requires, lengths are definite and use the
+//! shortest form.
 
 use super::super::der::tag;
 
@@ -23,12 +20,12 @@ pub(super) fn element(tag: u8, inside: &[u8]) -> Vec<u8> {
     out
 }
 
-/// `[n]` around an element.
+/// Wraps an element in the context-specific tag `[n]`.
 pub(super) fn field(n: u8, inside: Vec<u8>) -> Vec<u8> {
     element(tag::context(n), &inside)
 }
 
-/// A SEQUENCE of elements.
+/// Encodes a SEQUENCE of elements that are already encoded.
 pub(super) fn sequence(parts: &[Vec<u8>]) -> Vec<u8> {
     element(tag::SEQUENCE, &parts.concat())
 }
@@ -36,7 +33,7 @@ pub(super) fn sequence(parts: &[Vec<u8>]) -> Vec<u8> {
 pub(super) fn integer(value: i64) -> Vec<u8> {
     let bytes = value.to_be_bytes();
     let sign = if value < 0 { 0xff } else { 0 };
-    // Leading bytes that only repeat the sign are left away.
+    // DER requires the shortest encoding, so drop leading bytes that only repeat the sign bit.
     let spare = bytes
         .windows(2)
         .take_while(|pair| matches!(pair, [a, b] if *a == sign && (b & 0x80) == (sign & 0x80)))
@@ -44,32 +41,34 @@ pub(super) fn integer(value: i64) -> Vec<u8> {
     element(tag::INTEGER, bytes.get(spare..).unwrap_or(&bytes))
 }
 
-/// A GeneralString.
+/// Encodes a GeneralString.
 pub(super) fn string(text: &str) -> Vec<u8> {
     element(tag::GENERAL_STRING, text.as_bytes())
 }
 
-/// An OCTET STRING.
+/// Encodes an OCTET STRING.
 pub(super) fn octets(bytes: &[u8]) -> Vec<u8> {
     element(tag::OCTETS, bytes)
 }
 
-/// 32 flags as a BIT STRING.
+/// Encodes 32 flags as a BIT STRING.
 pub(super) fn flags(bits: u32) -> Vec<u8> {
     let [a, b, c, d] = bits.to_be_bytes();
+    // The leading zero is the number of unused bits in the last byte.
     element(tag::BIT_STRING, &[0, a, b, c, d])
 }
 
-/// PrincipalName of components separated by slashes.
+/// Encodes a `PrincipalName` of the name type `kind`. The components of `name` are separated by slashes.
 pub(super) fn name(kind: i64, name: &str) -> Vec<u8> {
     let parts: Vec<Vec<u8>> = name.split('/').map(string).collect();
     sequence(&[field(0, integer(kind)), field(1, sequence(&parts))])
 }
 
-/// KerberosTime of seconds since 1970.
+/// Encodes seconds since the Unix epoch as a `KerberosTime`.
 pub(super) fn time(seconds: i64) -> Vec<u8> {
     let (days, rest) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    // Years that begin in March make leap days the last of their year.
+    // This is the inverse of `days_since_epoch` in `der.rs`. Years are counted from March, so that a leap day
+    // is the last day of its year, and an era is the 400-year cycle of the calendar.
     let shifted = days + 719_468;
     let (era, of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
     let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;

@@ -1,15 +1,15 @@
-//! One question to a KDC and its answer: the AS exchange of RFC 4120, as far as it tells something.
+//! Probes a KDC with an AS request (RFC 4120), for `oxkeeper doctor`.
 //!
-//! Nobody logs in with this: the question is whether a principal exists, which encryption types its key has, how
-//! the KDC's clock stands, and whether a keytab's key is the KDC's. Tickets that come back are looked at and thrown
-//! away. Logins are libkrb5's.
+//! The reply shows whether a principal exists, which encryption types its keys have, what time the KDC has,
+//! and whether a key in a keytab matches the KDC's. A ticket in the reply is only inspected and then
+//! discarded. Real authentication always goes through libkrb5.
 //!
 //! # Invariants
 //!
-//! * Nothing is changed at the KDC. A wrong key is presented at most once a question, so that a principal with a
-//!   lock-out policy is not locked by looking.
-//! * Answers are decoded within bounds ([`KDC_ANSWER_BYTES`]); any bytes give an answer or `None`.
-//! * Keys are never printed; what they open is overwritten when it is dropped.
+//! * A probe does not modify any principal. Each request presents at most one key, so that diagnosing a wrong
+//!   key does not lock out the principal.
+//! * Replies are limited to `KDC_ANSWER_BYTES`, and parsing them never panics.
+//! * Keys are never printed, and decrypted data is zeroed when it is dropped.
 
 mod ask;
 mod encode;
@@ -23,40 +23,41 @@ use super::keytab::Entry;
 use crate::os::entropy;
 use encode::{element, field, flags, integer, name, octets, sequence, time};
 
-/// NT-PRINCIPAL.
+/// The name type `NT-PRINCIPAL`.
 const PRINCIPAL: i64 = 1;
-/// NT-SRV-INST.
+/// The name type `NT-SRV-INST`.
 const SERVICE: i64 = 2;
-/// PA-ENC-TIMESTAMP.
+/// The pre-authentication type `PA-ENC-TIMESTAMP`.
 const ENC_TIMESTAMP: i64 = 2;
-/// A pre-authentication type of nobody's, to make a question long.
+/// An unassigned pre-authentication type, used to pad a request.
 const FILLER: i64 = 32_767;
-/// KDCOptions: renewable.
+/// The `renewable` flag of `KDCOptions`.
 const RENEWABLE: u32 = 0x0080_0000;
-/// How long the tickets that are asked for may live, seconds.
+/// The requested ticket lifetime, in seconds.
 const LIFE: i64 = 600;
 
-/// Encryption types that are asked for unless krb5.conf names others: AES, the new ones first.
+/// The AES encryption types, newest first. They are requested unless krb5.conf lists others.
 pub const AES: [i32; 4] = [20, 19, 18, 17];
 
+/// The parameters of an AS-REQ.
 #[derive(Clone, Debug)]
 pub struct Question<'a> {
-    /// Whose ticket, without realm.
+    /// The client principal, without the realm.
     pub client: &'a str,
-    /// For which service, without realm.
+    /// The service principal, without the realm.
     pub service: &'a str,
-    /// The realm of both.
+    /// The realm of both principals.
     pub realm: &'a str,
-    /// Encryption types that are taken, best first.
+    /// The acceptable encryption types, in order of preference.
     pub enctypes: &'a [i32],
-    /// A key that proves the client, and the KDC's time, seconds.
+    /// The key to pre-authenticate with, and the KDC's current time in seconds since the Unix epoch.
     pub proof: Option<(&'a Entry, i64)>,
-    /// Bytes of nothing, to see whether long datagrams arrive.
+    /// The number of padding bytes to add. Padding is used to test whether large UDP datagrams reach the KDC.
     pub filler: usize,
 }
 
 impl Question<'_> {
-    /// The message.
+    /// Encodes the request. `now` is in seconds since the Unix epoch.
     pub fn encode(&self, now: i64) -> Vec<u8> {
         let mut padata = Vec::new();
         if let Some((entry, kdc_time)) = self.proof
@@ -68,8 +69,12 @@ impl Question<'_> {
             padata.push(pa_data(FILLER, &vec![0; self.filler]));
         }
         let service_kind = if self.service.contains('/') { SERVICE } else { PRINCIPAL };
+        // Use 31 bits, so that the nonce fits whether the KDC reads it as a signed or an unsigned 32-bit
+        // integer.
         let nonce = i64::try_from(entropy::seed() >> 33).unwrap_or(0);
         let enctypes: Vec<Vec<u8>> = self.enctypes.iter().map(|&e| integer(i64::from(e))).collect();
+        // The fields of `KDC-REQ-BODY`: options, client, realm, service, end time, renewal deadline, nonce
+        // and encryption types.
         let body = sequence(&[
             field(0, flags(RENEWABLE)),
             field(1, name(PRINCIPAL, self.client)),
@@ -80,6 +85,7 @@ impl Question<'_> {
             field(7, integer(nonce)),
             field(8, sequence(&enctypes)),
         ]);
+        // 5 is the Kerberos protocol version, and 10 is the message type `KRB_AS_REQ`.
         let mut parts = vec![field(1, integer(5)), field(2, integer(10))];
         if !padata.is_empty() {
             parts.push(field(3, sequence(&padata)));
@@ -93,28 +99,29 @@ fn pa_data(kind: i64, value: &[u8]) -> Vec<u8> {
     sequence(&[field(1, integer(kind)), field(2, octets(value))])
 }
 
-/// PA-ENC-TIMESTAMP with a key of a keytab; `None` if libkrb5 does not know the key's type.
+/// Builds a `PA-ENC-TIMESTAMP` with a key from a keytab. Returns `None` if libkrb5 cannot encrypt with that
+/// key.
 fn proof(entry: &Entry, kdc_time: i64) -> Option<Vec<u8>> {
     let stamp = sequence(&[field(0, time(kdc_time)), field(1, integer(0))]);
     let cipher = ffi::encrypt(entry.enctype, &entry.key, Usage::Timestamp, &stamp)?;
     Some(sequence(&[field(0, integer(i64::from(entry.enctype))), field(2, octets(&cipher))]))
 }
 
-/// What a KDC's error number means, in words that name the question's subject.
+/// Describes a KDC error code (RFC 4120, section 7.5.9) for an operator.
 pub fn error_text(code: i64) -> &'static str {
     match code {
         6 => "client not found in the Kerberos database",
         7 => "service not found in the Kerberos database",
-        12 => "the KDC's policy refuses it",
+        12 => "the KDC's policy rejects the request",
         14 => "the KDC supports none of the encryption types",
         18 => "the principal is locked or disabled",
         23 => "the principal's key or password has expired",
-        24 => "pre-authentication failed: another key",
+        24 => "pre-authentication failed: the key does not match the KDC's",
         25 => "pre-authentication is required",
         37 => "the clocks differ too much",
-        52 => "the answer is too long for UDP",
+        52 => "the reply is too large for UDP",
         68 => "this KDC does not serve the realm",
-        _ => "another error",
+        _ => "the KDC returned an unexpected error",
     }
 }
 

@@ -1,8 +1,7 @@
-//! What a KDC answers: an error with its number and clock, or a ticket.
+//! Parses a KDC's response to an AS-REQ, which is either an error or a ticket.
 //!
-//! # Invariants
-//!
-//! * Total; lists inside are bounded by the answer's length, which the socket bounds.
+//! Parsing never panics. Memory use is bounded by the length of the response, which is limited when it is
+//! read from the socket.
 
 use std::fmt;
 
@@ -14,44 +13,45 @@ use super::super::keytab::Entry;
 use super::super::names;
 use super::super::token::{Encrypted, encrypted};
 
-/// PA-ETYPE-INFO2.
+/// The pre-authentication type `PA-ETYPE-INFO2`.
 const ETYPE_INFO2: i64 = 19;
-/// Encryption types that are remembered of one answer.
+/// The maximum number of encryption types that are taken from one response.
 const ENCTYPES: usize = 32;
-/// TicketFlags: renewable.
+/// The `renewable` flag of `TicketFlags`.
 const RENEWABLE: u32 = 0x0080_0000;
 
+/// A KDC's response to an AS-REQ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// KRB-ERROR.
+    /// The KDC refused the request or needs pre-authentication.
     Error(KdcError),
-    /// AS-REP.
+    /// The KDC issued a ticket.
     Reply(Reply),
 }
 
-/// KRB-ERROR.
+/// The relevant fields of a KRB-ERROR message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KdcError {
-    /// Its number (RFC 4120, 7.5.9).
+    /// The error code (RFC 4120, section 7.5.9).
     pub code: i64,
-    /// The KDC's clock, seconds of Unix time.
+    /// The KDC's current time, in seconds since the Unix epoch.
     pub time: i64,
-    /// Its text, if it has one; from a peer, not escaped.
+    /// The KDC's error text, which may be empty. It is untrusted input and has not been escaped.
     pub text: String,
-    /// Encryption types of the client's keys, where the KDC names them.
+    /// The encryption types of the client's keys, if the KDC lists them.
     pub enctypes: Vec<i32>,
 }
 
-/// AS-REP.
+/// The relevant fields of an AS-REP message.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Reply {
-    /// Number of the service's key, as the ticket names it.
+    /// The version of the service key that the ticket is encrypted with.
     pub service_kvno: Option<u32>,
-    /// Type of the service's key.
+    /// The encryption type of that service key.
     pub service_enctype: i32,
-    /// Number of the client's key.
+    /// The version of the client key that the reply is encrypted with.
     pub client_kvno: Option<u32>,
-    /// Type of the client's key.
+    /// The encryption type of that client key.
     pub client_enctype: i32,
     cipher: Vec<u8>,
 }
@@ -62,21 +62,21 @@ impl fmt::Debug for Reply {
     }
 }
 
-/// What the part under the client's key says.
+/// The times in the encrypted part of an AS-REP, in seconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TicketTimes {
-    /// When the key or password ends, if it does; seconds of Unix time.
+    /// When the client's key or password expires, or `None` if the KDC reports no expiry.
     pub key_ends: Option<i64>,
-    /// The KDC's clock.
+    /// When the ticket was issued, according to the KDC's clock.
     pub authenticated: i64,
-    /// When the ticket ends.
+    /// When the ticket expires.
     pub ends: i64,
-    /// Until when it can be renewed; `None` if it cannot.
+    /// The deadline for renewing the ticket, or `None` if it is not renewable.
     pub renew_till: Option<i64>,
 }
 
 impl Reply {
-    /// Opens the client's part with a key of a keytab; `None` if it is another key.
+    /// Decrypts the client's part of the reply. Returns `None` if `key` is not the key that the KDC used.
     pub fn open(&self, key: &Entry) -> Option<TicketTimes> {
         let data = Encrypted { enctype: self.client_enctype, kvno: self.client_kvno, cipher: &self.cipher };
         if key.enctype != self.client_enctype {
@@ -87,7 +87,7 @@ impl Reply {
     }
 }
 
-/// Reads an answer; `None` if it is none.
+/// Parses a KDC's response. Returns `None` if it is neither a valid KRB-ERROR nor a valid AS-REP.
 pub fn read(bytes: &[u8]) -> Option<Answer> {
     let mut der = Der(bytes);
     match der.element()? {
@@ -109,7 +109,7 @@ fn error(mut fields: Der<'_>) -> Option<KdcError> {
             _ if t == tag::context(4) => found.time = inside.time()?,
             _ if t == tag::context(6) => found.code = inside.integer()?,
             _ if t == tag::context(11) => found.text = names::text(inside.string()?),
-            // Not every error has a list of methods here: what cannot be read as one says nothing.
+            // The `e-data` field holds `METHOD-DATA` only for some errors, so ignore it if it does not parse.
             _ if t == tag::context(12) => {
                 found.enctypes = inside.octets().and_then(|data| methods(Der(data))).unwrap_or_default();
             }
@@ -119,7 +119,7 @@ fn error(mut fields: Der<'_>) -> Option<KdcError> {
     (found.code >= 0).then_some(found)
 }
 
-/// METHOD-DATA: the encryption types of ETYPE-INFO2.
+/// Parses `METHOD-DATA` and returns the encryption types listed in its `PA-ETYPE-INFO2` entries.
 fn methods(mut der: Der<'_>) -> Option<Vec<i32>> {
     let mut methods = der.expect(tag::SEQUENCE)?;
     let mut found = Vec::new();
@@ -140,6 +140,8 @@ fn methods(mut der: Der<'_>) -> Option<Vec<i32>> {
 }
 
 fn reply(mut fields: Der<'_>) -> Option<Reply> {
+    // Skip the version, the message type, the optional pre-authentication data, and the client's realm and
+    // name.
     fields.expect(tag::context(0))?;
     fields.expect(tag::context(1))?;
     fields.optional(tag::context(2));
@@ -160,7 +162,7 @@ fn reply(mut fields: Der<'_>) -> Option<Reply> {
     })
 }
 
-/// EncASRepPart; some KDCs write the tag of EncTGSRepPart.
+/// Parses an `EncASRepPart`. The tag of `EncTGSRepPart` is accepted too, because some KDCs use it here.
 fn times(mut der: Der<'_>) -> Option<TicketTimes> {
     let mut fields = match der.element()? {
         (t, inside) if t == tag::application(25) || t == tag::application(26) => inside,

@@ -1,8 +1,4 @@
-//! Keytabs made by hand, against the layout that MIT documents.
-//!
-//! # Invariants
-//!
-//! * As of the module under test.
+//! Tests the parser with keytabs that are built byte by byte, following MIT's documentation of the format.
 
 use super::*;
 
@@ -78,6 +74,6 @@ fn what_is_no_keytab_is_told_with_its_place() {
     assert_eq!(parse(b"-----BEGIN").unwrap_err().what, "no version");
     assert_eq!(parse(&VERSION).unwrap(), Keytab::default());
     let mut wrong = good;
-    wrong[7] = 200; // components
+    wrong[7] = 200; // the low byte of the component count
     assert_eq!(parse(&wrong).unwrap_err().what, "a malformed entry");
 }

@@ -1,14 +1,18 @@
-//! The calls of libkrb5 and libgssapi that log in outward, wrapped.
+//! Safe wrappers for the libkrb5 functions that obtain and manage a client's tickets.
 //!
-//! What libgssapi (the crate) lacks: caches of tickets with their times, renewal, logins from a keytab,
-//! and credentials from a store instead of from the environment.
+//! They provide what the `libgssapi` crate lacks: reading a ticket's validity from a cache, renewing a
+//! ticket, obtaining one with a keytab, and acquiring a credential from a named cache. No function runs an
+//! external command or prompts for a password.
 //!
 //! # Invariants
 //!
-//! * No pointer leaves this module; every object is freed by its wrapper, before its context.
-//! * A libkrb5 context serves one call of one thread and is thrown away: it is not thread-safe, and a new
-//!   one reads krb5.conf as it is now.
-//! * Nothing here runs a command or reads a password.
+//! * No C pointer leaves this module. Each libkrb5 object is freed by a wrapper that borrows the context, so
+//!   it is freed before the context is.
+//! * Each operation creates its own libkrb5 context and frees it before returning. A context is not
+//!   thread-safe, and a new one also picks up changes to krb5.conf.
+//! * Principals, caches and keytabs are all held in an `Owned`, so the compiler does not distinguish them.
+//!   The private methods of `Krb5Context` must be given the kind of object that they document, created with
+//!   the same context.
 
 #![allow(unsafe_code)]
 
@@ -24,10 +28,10 @@ use std::ptr::{null, null_mut};
 
 use super::ffi::{Role, credential};
 
-/// A failure of libkrb5, in its own words.
+/// An error from libkrb5.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KrbError {
-    /// Its code (`KRB5...` of krb5.h).
+    /// The error code: a `KRB5_*` constant from `krb5.h`, or an `errno` value.
     pub code: i32,
     pub text: String,
 }
@@ -38,33 +42,36 @@ impl fmt::Display for KrbError {
     }
 }
 
-/// A ticket-granting ticket as it lies in a cache.
+/// The owner and validity of a ticket-granting ticket (TGT). Times are in seconds since the Unix epoch.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Tgt {
-    /// Whose it is.
+    /// The client principal.
     pub principal: String,
-    /// From when it is valid, seconds of Unix time.
+    /// When the ticket becomes valid.
     pub start: i64,
-    /// Until when.
+    /// When the ticket expires.
     pub end: i64,
-    /// Until when it can be renewed; `None` if it cannot.
+    /// The deadline for renewing the ticket, or `None` if it is not renewable.
     pub renew_till: Option<i64>,
 }
 
-/// A context, for the calls of one function.
+/// An owned `krb5_context`, which is valid for as long as this value exists. The raw pointer makes this type
+/// neither `Send` nor `Sync`, so only one thread can use it.
 struct Context(*mut c_void);
 
 impl Drop for Context {
     fn drop(&mut self) {
-        // SAFETY: made by krb5_init_context, freed once; wrappers that borrow it are gone.
+        // SAFETY: `self.0` comes from a successful `krb5_init_context` in `new`. The type is not `Clone` and
+        // the context is freed nowhere else, so it is freed exactly once. Every `Owned` and `Creds` borrows
+        // the context, and so has already been dropped.
         unsafe { krb5_free_context(self.0) }
     }
 }
 
-/// How an object of libkrb5 is freed.
+/// A function that frees a libkrb5 object. Its arguments are the context and the object.
 type Free = unsafe fn(*mut c_void, *mut c_void);
 
-/// An object that belongs to a context.
+/// An owned principal, cache handle or keytab handle. It is valid until it is dropped, which calls `free`.
 struct Owned<'c> {
     context: &'c Context,
     raw: *mut c_void,
@@ -73,28 +80,51 @@ struct Owned<'c> {
 
 impl Drop for Owned<'_> {
     fn drop(&mut self) {
-        // SAFETY: `raw` came out of a successful call with this context, `free` is the call that the header
-        // names for it, and nothing else frees it.
+        // SAFETY: The context is still valid, because `self` borrows it. Either `free` is `no_free`, which
+        // does nothing, or this value was built by `Krb5Context::own`. In that case, `raw` comes from a
+        // successful call with this context, and `free` is the matching function. `Owned` is not `Clone`, so
+        // the object is freed exactly once.
         unsafe { (self.free)(self.context.0, self.raw) }
     }
 }
 
+/// Frees a principal.
+///
+/// # Safety
+///
+/// `context` must be valid, and `raw` must be a principal that the caller owns and does not use again.
 unsafe fn free_principal(context: *mut c_void, raw: *mut c_void) {
-    // SAFETY: as the caller promises: a principal of this context.
+    // SAFETY: The caller guarantees a valid context and an owned principal that is not used again.
     unsafe { krb5_free_principal(context, raw) }
 }
 
+/// Closes a cache handle. The contents of the cache are kept.
+///
+/// # Safety
+///
+/// `context` must be valid, and `raw` must be an open cache handle that the caller owns and does not use
+/// again.
 unsafe fn close_cache(context: *mut c_void, raw: *mut c_void) {
-    // SAFETY: as the caller promises: an open cache of this context. A failure leaves nothing to do.
+    // The result is ignored, because nothing can be done about a failure to close.
+    //
+    // SAFETY: The caller guarantees a valid context and an open cache handle that is not used again.
     let _ = unsafe { krb5_cc_close(context, raw) };
 }
 
+/// Closes a keytab handle.
+///
+/// # Safety
+///
+/// `context` must be valid, and `raw` must be an open keytab handle that the caller owns and does not use
+/// again.
 unsafe fn close_keytab(context: *mut c_void, raw: *mut c_void) {
-    // SAFETY: as the caller promises: an open keytab of this context. A failure leaves nothing to do.
+    // The result is ignored, because nothing can be done about a failure to close.
+    //
+    // SAFETY: The caller guarantees a valid context and an open keytab handle that is not used again.
     let _ = unsafe { krb5_kt_close(context, raw) };
 }
 
-/// Credentials whose contents are ours to free.
+/// A `krb5_creds` structure whose contents are freed on drop.
 struct Creds<'c> {
     context: &'c Context,
     raw: RawCreds,
@@ -102,15 +132,18 @@ struct Creds<'c> {
 
 impl<'c> Creds<'c> {
     fn empty(context: &'c Context) -> Creds<'c> {
-        // SAFETY: integers and pointers, for which all zeroes is a valid value and means "nothing".
+        // SAFETY: `RawCreds` and its nested structures contain only integers and raw pointers, for which all
+        // zeroes is a valid value. libkrb5 treats such a structure as empty.
         Creds { context, raw: unsafe { std::mem::zeroed() } }
     }
 
     fn tgt(&self, principal: String) -> Tgt {
-        // Unsigned until 2106, as MIT reads it.
+        // The timestamp type is a signed 32-bit integer, but MIT Kerberos interprets it as unsigned so that
+        // it lasts until 2106.
         let seconds = |t: i32| i64::from(t.cast_unsigned());
         let times = &self.raw.times;
         let renewable = self.raw.ticket_flags & RENEWABLE != 0;
+        // The start time is optional. Without it, the ticket is valid from the time of authentication.
         let start = if times.start == 0 { times.auth } else { times.start };
         Tgt {
             principal,
@@ -123,7 +156,10 @@ impl<'c> Creds<'c> {
 
 impl Drop for Creds<'_> {
     fn drop(&mut self) {
-        // SAFETY: zeroed, or filled by a call with this context; contents are freed once.
+        // SAFETY: The context is still valid, because `self` borrows it. Each pointer in `raw` is either
+        // null, which `krb5_free_cred_contents` skips, or was allocated by libkrb5 and is owned by this value
+        // alone. `read_tgt` stores borrowed principals in a `Creds`, but resets them to null before it is
+        // dropped.
         unsafe { krb5_free_cred_contents(self.context.0, &mut self.raw) }
     }
 }
@@ -131,7 +167,7 @@ impl Drop for Creds<'_> {
 impl Context {
     fn new() -> Result<Context, KrbError> {
         let mut raw = null_mut();
-        // SAFETY: `raw` is a place for the pointer; it is used only if the call succeeded.
+        // SAFETY: `raw` is a writable local. The pointer stored in it is used only if the call succeeds.
         match unsafe { krb5_init_context(&mut raw) } {
             0 => Ok(Context(raw)),
             code => Err(error(null_mut(), code)),
@@ -142,13 +178,19 @@ impl Context {
         if code == 0 { Ok(()) } else { Err(error(self.0, code)) }
     }
 
-    /// An object that a call made.
+    /// Takes ownership of the object `raw` if `code` indicates success.
+    ///
+    /// `code` and `raw` must come from the same libkrb5 call on this context, and `free` must be the function
+    /// that frees that kind of object.
     fn own(&self, code: i32, raw: *mut c_void, free: Free) -> Result<Owned<'_>, KrbError> {
         self.check(code)?;
         Ok(Owned { context: self, raw, free })
     }
 
-    /// A text that a call made.
+    /// Copies and frees the C string `raw` if `code` indicates success.
+    ///
+    /// `code` and `raw` must come from the same libkrb5 call on this context, and `free` must be the function
+    /// that `krb5.h` specifies for that call's result.
     fn text(
         &self,
         code: i32,
@@ -156,7 +198,9 @@ impl Context {
         free: unsafe extern "C" fn(*mut c_void, *mut c_char),
     ) -> Result<String, KrbError> {
         self.check(code)?;
-        // SAFETY: after success `raw` is a NUL-terminated text of this context; copied, then freed once.
+        // SAFETY: `check` has confirmed that the call which produced `raw` succeeded, so `raw` is a
+        // NUL-terminated string that libkrb5 allocated for us. It is copied before it is freed, and is not
+        // used afterwards. Each caller passes the matching `free` function, and the context is valid.
         unsafe {
             let text = CStr::from_ptr(raw).to_string_lossy().into_owned();
             free(self.0, raw);
@@ -166,62 +210,82 @@ impl Context {
 
     fn principal(&self, name: &str) -> Result<Owned<'_>, KrbError> {
         let (name, mut raw) = (c_text(name)?, null_mut());
-        // SAFETY: a context, a text and a place for the result.
+        // SAFETY: The context is valid, `name` is a `CString` that outlives the call, and `raw` is a writable
+        // local.
         let code = unsafe { krb5_parse_name(self.0, name.as_ptr(), &mut raw) };
         self.own(code, raw, free_principal)
     }
 
+    /// Returns the text form of `principal`, which must be a principal of this context.
     fn name(&self, principal: &Owned<'_>) -> Result<String, KrbError> {
         let mut raw = null_mut();
-        // SAFETY: a context, a principal of it and a place for the result.
+        // SAFETY: The context is valid. Every caller passes a principal of this context, and the borrow keeps
+        // it alive. `raw` is a writable local.
         let code = unsafe { krb5_unparse_name(self.0, principal.raw, &mut raw) };
         self.text(code, raw, krb5_free_unparsed_name)
     }
 
-    /// The cache of this name; without one, the default cache of this user.
+    /// Opens the ticket cache with this name, or the user's default cache if `name` is `None`.
     fn cache(&self, name: Option<&str>) -> Result<Owned<'_>, KrbError> {
         let mut raw = null_mut();
         let code = match name {
             Some(name) => {
                 let name = c_text(name)?;
-                // SAFETY: a context, a text and a place for the result.
+                // SAFETY: The context is valid, `name` is a `CString` that outlives the call, and `raw` is a
+                // writable local.
                 unsafe { krb5_cc_resolve(self.0, name.as_ptr(), &mut raw) }
             }
-            // SAFETY: a context and a place for the result.
+            // SAFETY: The context is valid, and `raw` is a writable local.
             None => unsafe { krb5_cc_default(self.0, &mut raw) },
         };
         self.own(code, raw, close_cache)
     }
 
+    /// Returns the client principal of `cache`, which must be a cache handle of this context.
     fn owner(&self, cache: &Owned<'_>) -> Result<Owned<'_>, KrbError> {
         let mut raw = null_mut();
-        // SAFETY: a context, an open cache of it and a place for the result.
+        // SAFETY: The context is valid. Every caller passes a handle from `open_cache` on this context, and
+        // the borrow keeps it open. `raw` is a writable local.
         let code = unsafe { krb5_cc_get_principal(self.0, cache.raw, &mut raw) };
         self.own(code, raw, free_principal)
     }
 
-    /// Puts credentials into a memory cache of their own, under the name that the KDC gave their owner: it may be another
-    /// one than was asked for (canonical names), and tickets are found by it alone.
+    /// Stores a ticket in a new in-memory cache. `creds` must have been filled by a successful call on this
+    /// context.
+    ///
+    /// The cache is initialized with the client principal that the KDC returned, because tickets are looked
+    /// up by that name. It may differ from the requested one if the KDC canonicalizes names.
     fn keep(&self, creds: &mut Creds<'_>) -> Result<(MemoryCache, Tgt), KrbError> {
+        // The principal belongs to `creds`, so this wrapper must not free it.
         let owner = Owned { context: self, raw: creds.raw.client, free: forget };
         let mut raw = null_mut();
-        // SAFETY: a context, the name of a type, no hint (unused), a place for the result.
+        // SAFETY: The context is valid, and the cache type is a static C string. libkrb5 does not use the
+        // hint, so it may be null. `raw` is a writable local.
         let code = unsafe { krb5_cc_new_unique(self.0, c"MEMORY".as_ptr(), null(), &mut raw) };
         let cache = self.own(code, raw, close_cache)?;
         let mut name = null_mut();
-        // SAFETY: a context, an open cache of it and a place for the result.
+        // SAFETY: The context is valid, `cache` is the open handle created above, and `name` is a writable
+        // local.
         let code = unsafe { krb5_cc_get_full_name(self.0, cache.raw, &mut name) };
+        // From here on, an early return drops `kept` and thereby destroys the new cache.
         let kept = MemoryCache(self.text(code, name, krb5_free_string)?);
-        // SAFETY: a context, an open cache and a principal of it.
+        // SAFETY: The context is valid, and `cache` is the open handle created above. `owner.raw` is the
+        // client principal of `creds`. It is valid, because both callers pass credentials that a successful
+        // call has filled, and `creds` is borrowed for the whole function. libkrb5 copies it.
         self.check(unsafe { krb5_cc_initialize(self.0, cache.raw, owner.raw) })?;
-        // SAFETY: a context, an open cache of it, credentials that a call filled; the cache copies them.
+        // SAFETY: The context is valid, and `cache` is open and initialized. Both callers pass credentials
+        // that a successful call has filled. The cache stores a copy, so `creds` still owns its contents.
         self.check(unsafe { krb5_cc_store_cred(self.0, cache.raw, &mut creds.raw) })?;
         Ok((kept, creds.tgt(self.name(&owner)?)))
     }
 }
 
+/// Looks up the message for an error code. `context` must be null, or the valid context of the call that
+/// failed.
 fn error(context: *mut c_void, code: i32) -> KrbError {
-    // SAFETY: a context or none; the text is copied and freed by the call that belongs to it.
+    // SAFETY: The two callers pass either a valid context or, if creating one failed, null. MIT Kerberos
+    // accepts a null context in both functions. A non-null `raw` is a NUL-terminated string. It is copied
+    // before it is freed, with the same context, and is not used afterwards.
     unsafe {
         let raw = krb5_get_error_message(context, code);
         let text = match raw.is_null() {
@@ -233,19 +297,20 @@ fn error(context: *mut c_void, code: i32) -> KrbError {
     }
 }
 
-/// `EINVAL`, for what cannot be handed to C.
+/// `EINVAL`, reported for a name that cannot be converted to a C string.
 const INVALID: i32 = 22;
 
 fn c_text(text: &str) -> Result<CString, KrbError> {
-    CString::new(text).map_err(|_| KrbError { code: INVALID, text: "a name with a zero byte".to_owned() })
+    CString::new(text).map_err(|_| KrbError { code: INVALID, text: "the name contains a NUL byte".to_owned() })
 }
 
-/// Tickets of our own, in this process's memory: overwritten and freed when this is dropped.
+/// An in-memory ticket cache (type `MEMORY`) that belongs to this process. Dropping it erases and frees the
+/// tickets, so keep it alive for as long as its name is in use.
 #[derive(Debug)]
 pub struct MemoryCache(String);
 
 impl MemoryCache {
-    /// Its name, for [`initiator`] and [`look`].
+    /// Returns the name of the cache, which can be passed to [`initiator`], [`renew`] or `read_tgt`.
     pub fn name(&self) -> &str {
         &self.0
     }
@@ -255,41 +320,46 @@ impl Drop for MemoryCache {
     fn drop(&mut self) {
         let Ok(context) = Context::new() else { return };
         let Ok(mut cache) = context.cache(Some(&self.0)) else { return };
-        // Destroying closes, too: the wrapper must not.
+        // `krb5_cc_destroy` also closes the handle, so the wrapper must not close it again.
         cache.free = forget;
-        // SAFETY: an open cache of this context, used by nobody afterwards. Contexts of others that still read
-        // tickets of it hold references of their own inside libkrb5.
+        // SAFETY: The context is valid, and `cache` is the open handle created above. The call invalidates
+        // the handle, which is not used again because `free` now does nothing. Other users of this cache are
+        // not affected: each keeps the `MemoryCache` alive through an `Arc` while it works with the cache
+        // (see `tickets::ValidTicket`), and a handle opened elsewhere holds its own reference inside libkrb5.
         let _ = unsafe { krb5_cc_destroy(context.0, cache.raw) };
     }
 }
 
-/// For what somebody else frees.
+/// A `FreeFn` that does nothing, for an object that is freed elsewhere.
 unsafe fn forget(_: *mut c_void, _: *mut c_void) {}
 
-/// The default realm of krb5.conf.
+/// Returns the default realm from krb5.conf.
 ///
 /// # Errors
 ///
-/// There is none, or krb5.conf cannot be read.
+/// Fails if no default realm is set or krb5.conf cannot be read.
 pub fn default_realm() -> Result<String, KrbError> {
     let context = Context::new()?;
     let mut raw = null_mut();
-    // SAFETY: a context and a place for the result.
+    // SAFETY: `context` is valid until the end of this function, and `raw` is a writable local.
     let code = unsafe { krb5_get_default_realm(context.0, &mut raw) };
     context.text(code, raw, krb5_free_default_realm)
 }
 
-/// A host's canonical name as krb5.conf wants it found (`dns_canonicalize_hostname`, `rdns`). Blocks on the
-/// resolver.
+/// Returns the canonical name of a host, following the settings `dns_canonicalize_hostname` and `rdns` in
+/// krb5.conf. May block on DNS.
 ///
 /// # Errors
 ///
-/// The name is no name.
+/// Fails if `host` is not a valid name or krb5.conf cannot be read.
 pub fn canonical_host(host: &str) -> Result<String, KrbError> {
     let context = Context::new()?;
     let (host, mut raw) = (c_text(host)?, null_mut());
-    // The host is taken from a service principal, because krb5_expand_hostname exists only from MIT Kerberos 1.15 on.
-    // SAFETY: a context, two NUL-terminated strings that outlive the call, and a place for the result.
+    // `krb5_expand_hostname` exists only since MIT Kerberos 1.15, so build a service principal and take the
+    // host from that.
+    //
+    // SAFETY: `context` is valid until the end of this function. `host` is a `CString` that outlives the
+    // call, the service name is a static C string, and `raw` is a writable local.
     let code = unsafe {
         krb5_sname_to_principal(context.0, host.as_ptr(), c"host".as_ptr(), HOST_BASED_SERVICE, &mut raw)
     };
@@ -298,11 +368,11 @@ pub fn canonical_host(host: &str) -> Result<String, KrbError> {
     Ok(name.strip_prefix("host/").unwrap_or(name).to_owned())
 }
 
-/// The ticket-granting ticket in a cache (`None`: the default cache).
+/// Reads the ticket-granting ticket from a cache. `None` selects the default cache.
 ///
 /// # Errors
 ///
-/// There is no such cache, or no such ticket in it.
+/// Fails if the cache does not exist or has no ticket-granting ticket.
 pub fn look(cache: Option<&str>) -> Result<Tgt, KrbError> {
     let context = Context::new()?;
     let cache = context.cache(cache)?;
@@ -313,33 +383,39 @@ pub fn look(cache: Option<&str>) -> Result<Tgt, KrbError> {
     let mut wanted = Creds::empty(&context);
     (wanted.raw.client, wanted.raw.server) = (owner.raw, service.raw);
     let mut found = Creds::empty(&context);
-    // SAFETY: a context, an open cache of it, a pattern whose principals live until the end of this function,
-    // and a place for the result.
+    // SAFETY: `context` is valid, and `cache` is an open handle of it. The search pattern `wanted` is zeroed
+    // except for two principals, which `owner` and `service` keep alive until the end of this function.
+    // libkrb5 only reads the pattern. `found` is empty, and owns whatever the call stores in it.
     let code = unsafe { krb5_cc_retrieve_cred(context.0, cache.raw, 0, &mut wanted.raw, &mut found.raw) };
-    // The pattern borrows its principals: their wrappers free them.
+    // `owner` and `service` own these principals. Reset the pointers before any early return, or dropping
+    // `wanted` would free them a second time.
     (wanted.raw.client, wanted.raw.server) = (null_mut(), null_mut());
     context.check(code)?;
     Ok(found.tgt(principal))
 }
 
-/// Logs in at the KDC with a key of a keytab. Blocks on the KDC.
+/// Obtains a ticket-granting ticket with a key from a keytab, and stores it in a new in-memory cache. Blocks
+/// on the KDC.
 ///
 /// # Errors
 ///
-/// The keytab cannot be read, or the KDC does not accept its key or cannot be reached.
+/// Fails if the keytab cannot be read, or if the KDC is unreachable or rejects the key.
 pub fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbError> {
     let context = Context::new()?;
     let client = context.principal(principal)?;
     let name = keytab
         .to_str()
-        .ok_or_else(|| KrbError { code: INVALID, text: "a keytab's name is no text".into() })?;
+        .ok_or_else(|| KrbError { code: INVALID, text: "the path of the keytab is not valid UTF-8".into() })?;
     let (name, mut raw) = (c_text(name)?, null_mut());
-    // SAFETY: a context, a text and a place for the result.
+    // SAFETY: `context` is valid until the end of this function, `name` is a `CString` that outlives the
+    // call, and `raw` is a writable local.
     let code = unsafe { krb5_kt_resolve(context.0, name.as_ptr(), &mut raw) };
     let keytab = context.own(code, raw, close_keytab)?;
     let mut creds = Creds::empty(&context);
-    // SAFETY: a context, a principal and a keytab of it, a place for the result; no start time, service or
-    // options of our own: krb5.conf's.
+    // SAFETY: `context` is valid. `client` is a principal and `keytab` an open keytab handle, both created
+    // above with this context and alive until the end of this function. `creds` is empty, and owns whatever
+    // the call stores in it. The last three arguments may be 0 and null, which selects a ticket-granting
+    // ticket that starts now, with the options from krb5.conf.
     let code = unsafe {
         krb5_get_init_creds_keytab(context.0, &mut creds.raw, client.raw, keytab.raw, 0, null(), null_mut())
     };
@@ -347,28 +423,31 @@ pub fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbEr
     context.keep(&mut creds)
 }
 
-/// Renews the ticket-granting ticket of a cache (`None`: the default cache) into a cache of ours; the other
-/// one is left as it is. Blocks on the KDC.
+/// Renews the ticket-granting ticket in a cache, and stores the result in a new in-memory cache. The source
+/// cache is not modified. `None` selects the default cache. Blocks on the KDC.
 ///
 /// # Errors
 ///
-/// The ticket cannot be renewed, or the KDC cannot be reached.
+/// Fails if the ticket cannot be renewed or the KDC is unreachable.
 pub fn renew(cache: Option<&str>) -> Result<(MemoryCache, Tgt), KrbError> {
     let context = Context::new()?;
     let cache = context.cache(cache)?;
     let owner = context.owner(&cache)?;
     let mut creds = Creds::empty(&context);
-    // SAFETY: a context, a principal and an open cache of it, a place for the result, the usual service.
+    // SAFETY: `context` is valid. `owner` is a principal and `cache` an open cache handle, both created above
+    // with this context and alive until the end of this function. `creds` is empty, and owns whatever the
+    // call stores in it. The service name may be null, which selects the ticket-granting service.
     let code = unsafe { krb5_get_renewed_creds(context.0, &mut creds.raw, owner.raw, cache.raw, null()) };
     context.check(code)?;
     context.keep(&mut creds)
 }
 
-/// Credentials for GSSAPI out of a cache (`None`: the default cache).
+/// Acquires a GSSAPI credential for authenticating with the tickets in a cache. `None` selects the default
+/// cache.
 ///
 /// # Errors
 ///
-/// What GSSAPI says about the cache.
+/// Returns the library's error if the cache cannot be used.
 pub fn initiator(cache: Option<&str>) -> Result<Cred, GssError> {
     let store: Vec<_> = cache.iter().map(|name| (c"ccache", (*name).to_owned())).collect();
     credential(Role::Initiate, &store)

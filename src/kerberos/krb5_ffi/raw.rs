@@ -1,8 +1,11 @@
-//! Records and calls of libkrb5, as krb5.h declares them.
+//! Declarations of libkrb5 structures and functions, transcribed from `krb5.h`.
+//!
+//! The safe wrappers are in the parent module and in `kerberos::ffi`.
 //!
 //! # Invariants
 //!
-//! * Declarations only; [`super`] wraps each of them and says why a call is safe.
+//! * The field order and types of each structure, and the signature of each function, match `krb5.h`. The
+//!   compiler cannot check this, and every `unsafe` call relies on it.
 
 use std::ffi::{c_char, c_uint, c_void};
 
@@ -41,7 +44,7 @@ pub struct Times {
     pub renew_till: i32,
 }
 
-/// `krb5_creds`, as krb5.h has it since 1.0.
+/// `krb5_creds`. Its layout has not changed since MIT Kerberos 1.0.
 #[repr(C)]
 pub struct RawCreds {
     pub magic: i32,
@@ -63,7 +66,8 @@ pub const RENEWABLE: i32 = 0x0080_0000;
 /// `KRB5_NT_SRV_HST`.
 pub const HOST_BASED_SERVICE: i32 = 3;
 
-// The acceptor's file declares the context with an opaque type of its own: the same pointer.
+// Contexts, principals, caches and keytabs are only ever passed back to the library, so they are all declared
+// as `void` pointers.
 #[allow(clashing_extern_declarations)]
 #[link(name = "krb5")]
 unsafe extern "C" {

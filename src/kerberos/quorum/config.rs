@@ -1,10 +1,12 @@
-//! From the configuration to the logins between servers, both directions.
+//! Builds both sides of the authentication between members from the settings.
+//!
+//! This reads keytabs, but does not contact a KDC.
 //!
 //! # Invariants
 //!
-//! * Pure but for the keytabs, which are read when the server's side is made; no KDC is asked.
-//! * Who may join by Kerberos is never "any principal": it is a list (`quorum.auth.allowedPrincipals`), or our
-//!   own name and realm with the hosts of the ensemble.
+//! * A valid Kerberos ticket alone is never enough to join. The principal must either be listed in
+//!   `quorum.auth.allowedPrincipals` or, if that is not set, have this member's service name and realm
+//!   together with the host of an ensemble member.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -27,25 +29,25 @@ use crate::kerberos::krb5_ffi::canonical_host;
 use crate::kerberos::server::{Digest, NoMeters, SaslServer, SaslServerConfig};
 use crate::kerberos::{default_realm, keytab_of};
 
-/// The replay cache in the data directory, beside that of clients.
+/// The file name of the replay cache in the data directory. It is separate from the replay cache for clients.
 const REPLAY_CACHE: &str = "krb5-quorum.rcache2";
 
-/// Who may join now; changes with the ensemble.
+/// The principals that may currently join. The value is replaced when the ensemble is reconfigured.
 pub type Allowed = Arc<ArcSwap<Members>>;
 
-/// The hosts of all members.
+/// Returns the hosts of all members.
 fn hosts(ensemble: &Ensemble) -> impl Iterator<Item = &str> {
     ensemble.members.values().flat_map(|m| m.addresses.iter().map(|a| a.host.as_str()))
 }
 
-/// A section of the JAAS file and the module that it logs in with.
+/// Returns the path of the JAAS file, and the login module of its section `name`.
 pub(super) fn section<'a>(
     settings: &'a Settings,
     name: &str,
 ) -> Result<(PathBuf, &'a LoginModule), KerberosError> {
     let file = settings.auth.login_config.as_deref().unwrap_or(Path::new("JAAS file")).to_owned();
     let lacks =
-        |what: String| KerberosError::config(what, format!("add a section {name} with its login module"));
+        |what: String| KerberosError::config(what, format!("add a section named {name} that has a login module"));
     let Some(jaas) = &settings.jaas else {
         let what = format!("quorum.auth.enableSasl=true, but there is no JAAS file with a section {name}");
         return Err(lacks(what));
@@ -58,11 +60,12 @@ pub(super) fn section<'a>(
     Ok((file, module))
 }
 
-/// What learners may log in with here, and who may by Kerberos; `None` without `quorum.auth.enableSasl`.
+/// Builds the server side, and returns it together with the Kerberos principals that may join. Returns `None`
+/// unless `quorum.auth.enableSasl` is true.
 ///
 /// # Errors
 ///
-/// A section, principal or keytab that cannot be used.
+/// Fails if the JAAS section, its principal or its keytab is missing or unusable.
 pub fn server_logins(settings: &Settings) -> Result<Option<(SaslServer, Allowed)>, KerberosError> {
     let sasl = &settings.quorum.sasl;
     if !sasl.enable {
@@ -85,7 +88,7 @@ pub fn server_logins(settings: &Settings) -> Result<Option<(SaslServer, Allowed)
             let keytab = keytab_of(&kerberos);
             let (Some(principal), Some(keytab)) = (kerberos.principal, keytab) else {
                 let cure = "add useKeyTab=true, keyTab=\"...\" and principal=\"zkquorum/host@REALM\"";
-                return Err(KerberosError::config(at("no principal or no keytab"), cure));
+                return Err(KerberosError::config(at("the login module needs both a principal and a keytab"), cure));
             };
             own = Some(principal.clone());
             let replay_cache = Some(settings.storage.data_dir.join(REPLAY_CACHE));
@@ -101,7 +104,7 @@ pub fn server_logins(settings: &Settings) -> Result<Option<(SaslServer, Allowed)
             config.digest = Some(Digest::Users(Arc::new(users)));
         }
         Module::Other => {
-            let what = at(&format!("the login module {} is not built in", module.class));
+            let what = at(&format!("the login module {} is not supported", module.class));
             return Err(KerberosError::config(what, "use Krb5LoginModule or DigestLoginModule"));
         }
     }
@@ -111,12 +114,17 @@ pub fn server_logins(settings: &Settings) -> Result<Option<(SaslServer, Allowed)
     Ok(Some((SaslServer::new(config)?, allowed)))
 }
 
-/// Who may join: the list, or the servers by our own learner's principal, else by the service's.
+/// Determines which Kerberos principals may join.
+///
+/// `quorum.auth.allowedPrincipals` is used if it is set. Otherwise, the service name and realm are taken from
+/// this member's learner principal, because the other members authenticate with theirs. `own`, the principal
+/// of the server section, is the fallback.
 pub(super) fn members(settings: &Settings, own: Option<&str>) -> Result<Members, KerberosError> {
     let sasl = &settings.quorum.sasl;
     if !sasl.allowed_principals.is_empty() {
         return Ok(Members::Listed(sasl.allowed_principals.iter().cloned().collect()));
     }
+    // Without a server principal, Kerberos is not in use, so no principal is allowed.
     let Some(own) = own else { return Ok(Members::Listed(BTreeSet::new())) };
     let learner = learner_principal(settings);
     let name = learner.as_deref().unwrap_or(own);
@@ -126,17 +134,18 @@ pub(super) fn members(settings: &Settings, own: Option<&str>) -> Result<Members,
     })
 }
 
-/// The principal in full: one without a realm is of the default realm.
+/// Appends the default realm to a principal that has none.
 pub(super) fn with_realm(principal: &str) -> Result<String, KerberosError> {
     if principal.contains('@') {
         return Ok(principal.to_owned());
     }
     let realm = default_realm()
-        .map_err(|e| KerberosError::config(e.to_string(), "write principals with their realm"))?;
+        .map_err(|e| KerberosError::config(e.to_string(), "include the realm in the principal, as in name/host@REALM"))?;
     Ok(format!("{principal}@{realm}"))
 }
 
-/// Whom we log in as at other servers, spelled as in the keytab: that is the name in our tickets.
+/// Returns the principal that this member uses to authenticate to others. It is spelled as in the keytab,
+/// because that spelling appears in its tickets.
 pub(super) fn learner_principal(settings: &Settings) -> Option<String> {
     let section = settings.jaas.as_ref()?.section(&settings.quorum.sasl.learner_login_context)?;
     let kerberos = section.kerberos()?;
@@ -145,7 +154,7 @@ pub(super) fn learner_principal(settings: &Settings) -> Option<String> {
     Some(keytab.named(&principal).map_or(principal, Entry::principal))
 }
 
-/// Our logins at other servers.
+/// Authenticates this member to other members.
 #[derive(Debug)]
 pub struct LearnerLogin {
     initiator: Initiator,
@@ -155,13 +164,13 @@ pub struct LearnerLogin {
 }
 
 impl LearnerLogin {
-    /// Begins a login at a server. May block on KDC and resolver.
+    /// Starts an authentication to the member at `host`. May block on the KDC or on DNS.
     ///
     /// # Errors
     ///
-    /// There are no usable credentials.
+    /// Fails if there are no usable credentials.
     pub fn begin(&self, host: &str) -> Result<Conversation, Refusal> {
-        // An address is no name.
+        // If canonicalization yields only an IP address, keep the configured host.
         let named = |found: &String| found.parse::<std::net::IpAddr>().is_err();
         let canonical = self.canonicalize.then(|| canonical_host(host).ok().filter(named)).flatten();
         let host = canonical.as_deref().unwrap_or(host);
@@ -170,11 +179,12 @@ impl LearnerLogin {
     }
 }
 
-/// How we log in at other servers; `None` without `quorum.auth.learnerRequireSasl`.
+/// Builds the learner side. Returns `None` unless both `quorum.auth.enableSasl` and
+/// `quorum.auth.learnerRequireSasl` are true.
 ///
 /// # Errors
 ///
-/// A section that cannot be used.
+/// Fails if the JAAS section is missing or unusable.
 pub fn learner_login(settings: &Settings) -> Result<Option<LearnerLogin>, KerberosError> {
     let sasl = &settings.quorum.sasl;
     if !sasl.enable || !sasl.learner_require {
@@ -184,7 +194,7 @@ pub fn learner_login(settings: &Settings) -> Result<Option<LearnerLogin>, Kerber
     let credentials: Credentials = of_module(module).map_err(|what| {
         let at =
             format!("{}:{}: section {}: {what}", file.display(), module.line, sasl.learner_login_context);
-        KerberosError::config(at, "servers log in at each other with this section")
+        KerberosError::config(at, "this section is needed to authenticate to the other members")
     })?;
     let outward = Outward {
         credentials,

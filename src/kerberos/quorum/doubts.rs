@@ -1,10 +1,11 @@
-//! Will the members of an ensemble take each other's logins? Told before the first connection.
+//! Predicts, before any connection is made, whether the members will be able to authenticate to each other.
 //!
-//! # Invariants
+//! Only this member's files are available, so the checks assume that the other members have the same
+//! configuration. That assumption may be wrong, so a problem found here is only a warning and never prevents
+//! startup.
 //!
-//! * Names and passwords are judged by the functions that judge them in a login; no KDC is asked, and no file written.
-//! * Only files of this server are looked at, as if the others had the same, so that a doubt is a warning and never
-//!   ends a start.
+//! Principals and passwords are checked by the same code as in a real authentication. No KDC is contacted and
+//! no file is written.
 
 use super::config::{learner_login, learner_principal, members, section, server_logins, with_realm};
 use super::{Learner, LearnerStep, Server, ServerStep, judge};
@@ -16,11 +17,12 @@ use crate::kerberos::initiator::ServiceRule;
 use crate::kerberos::{keytab, keytab_of};
 use crate::limits::QUORUM_AUTH_ROUNDS;
 
-/// What keeps this server's login out at members with the same configuration, with its cure.
+/// Returns a warning, including the remedy, if members with the same configuration would be unable to
+/// authenticate to each other.
 ///
 /// # Errors
 ///
-/// A section, principal or keytab that cannot be used.
+/// Fails if a JAAS section, principal or keytab is missing or unusable.
 pub fn doubt(settings: &Settings) -> Result<Option<String>, KerberosError> {
     let sasl = &settings.quorum.sasl;
     if !sasl.enable || !sasl.learner_require {
@@ -35,8 +37,9 @@ pub fn doubt(settings: &Settings) -> Result<Option<String>, KerberosError> {
     match by_password {
         [true, true] => Ok(refused_password(settings)?.map(|why| {
             format!(
-                "quorum.auth: members with this JAAS file refuse the login of its section {learner} ({}: {}); \
-                 write its user and password as a user_ entry of the section {server}",
+                "quorum.auth: members that use this JAAS file will reject the credentials in its \
+                 section {learner} ({}: {}); add that user and password as a user_ entry to the section \
+                 {server}",
                 why.reason, why.detail
             )
         })),
@@ -45,13 +48,14 @@ pub fn doubt(settings: &Settings) -> Result<Option<String>, KerberosError> {
             Ok(doubts.into_iter().flatten().reduce(|first, second| format!("{first}; also {second}")))
         }
         _ => Ok(Some(format!(
-            "quorum.auth: the section {learner} logs in by another mechanism than the section {server} takes; \
-             use the same login module in both"
+            "quorum.auth: the sections {learner} and {server} use different SASL mechanisms; use the \
+             same login module in both"
         ))),
     }
 }
 
-/// Logs in at ourselves by DIGEST-MD5, which needs nobody else.
+/// Runs a DIGEST-MD5 exchange in memory between this member's own learner and server sides. Returns the
+/// refusal if it fails.
 fn refused_password(settings: &Settings) -> Result<Option<Refusal>, KerberosError> {
     let (Some((takes, _)), Some(login)) = (server_logins(settings)?, learner_login(settings)?) else {
         return Ok(None);
@@ -73,20 +77,22 @@ fn refused_password(settings: &Settings) -> Result<Option<Refusal>, KerberosErro
     Ok(converse().err())
 }
 
-/// Are we a server of the ensemble by the principal that our tickets have?
+/// Warns if the other members would not recognize this member's principal as that of an ensemble member.
 fn unknown_principal(settings: &Settings) -> Result<Option<String>, KerberosError> {
     let Some(principal) = learner_principal(settings) else { return Ok(None) };
     let principal = with_realm(&principal)?;
     let quorum = &settings.quorum;
     let takes = section(settings, &quorum.sasl.server_login_context)?.1.kerberos().unwrap_or_default();
     let mut members = members(settings, takes.principal.as_deref())?;
+    // The principal must match this member's own host, not just any host in the ensemble.
     if let Some(own) = quorum.my_id.and_then(|id| quorum.ensemble.members.get(&id)) {
         members = members.with_hosts(own.addresses.iter().map(|address| address.host.as_str()));
     }
     Ok((!members.allow(&principal)).then(|| {
         format!(
-            "quorum.auth: this server logs in as {principal}, which is neither listed nor for its host in the server.N \
-             lines: the others refuse it; write on every server, with the principals of the others: \
+            "quorum.auth: the other members will reject this server's principal {principal}, because it \
+             is not listed as allowed and does not match this server's host in the server.N lines; on \
+             every server, list it together with the principals of the other members: \
              quorum.auth.allowedPrincipals={principal}"
         )
     }))
@@ -100,7 +106,8 @@ fn wrong_service_principal(settings: &Settings) -> Result<Option<String>, Kerber
     let own_line = quorum.my_id.and_then(|id| quorum.ensemble.members.get(&id));
     let (Some(principal), Some(own_line)) = (&login.principal, own_line) else { return Ok(None) };
     let own = without_realm(principal);
-    // The service names of an Active Directory machine account share its key, and need not be in the keytab.
+    // The service principals of an Active Directory machine account share the account's key, so they do not
+    // have to be in the keytab.
     let is_machine_account =
         own.ends_with('$') && *pattern != Settings::default().quorum.sasl.service_principal;
     if is_machine_account || !quorum.is_distributed() {
@@ -109,7 +116,8 @@ fn wrong_service_principal(settings: &Settings) -> Result<Option<String>, Kerber
     let mut held =
         keytab_of(&login).and_then(|path| keytab::read(&path).ok()).unwrap_or_default().principals();
     held.push(principal.clone());
-    // Only the resolver knows a canonical host name, so in that case the service names alone are compared.
+    // The canonical host name cannot be known without a DNS lookup, so in that case compare only the service
+    // names.
     let host_is_unknown = quorum.sasl.canonicalize_host_names && pattern.contains("_HOST");
     let is_held = |requested: &str| {
         held.iter().map(|name| without_realm(name)).any(|name| {
@@ -125,16 +133,17 @@ fn wrong_service_principal(settings: &Settings) -> Result<Option<String>, Kerber
         }
         let remedy = match own.split_once('/') {
             Some((service, host)) if host.eq_ignore_ascii_case(&address.host) => {
-                format!("write on every server: quorum.auth.kerberos.servicePrincipal={service}/_HOST")
+                format!("set this on every server: quorum.auth.kerberos.servicePrincipal={service}/_HOST")
             }
             _ => format!(
-                "use the hosts of the principals in the server.N lines, with _HOST in \
-                 quorum.auth.kerberos.servicePrincipal; if all servers share this principal, set that key to {own}"
+                "make the hosts in the server.N lines match those in the principals, and use _HOST in \
+                 quorum.auth.kerberos.servicePrincipal; if all servers share this principal, set that \
+                 key to {own}"
             ),
         };
         return Ok(Some(format!(
-            "quorum.auth: the other members request a ticket for {requested}, but this server has the key of \
-             {principal}, so they cannot connect to it; {remedy}"
+            "quorum.auth: the other members request a ticket for {requested}, but this server has the \
+             key for {principal}, so they cannot connect to it; {remedy}"
         )));
     }
     Ok(None)

@@ -1,9 +1,11 @@
-//! The exchanges over a blocking stream whose time-outs the caller has set.
+//! Runs the authentication between members over a blocking stream. The caller is responsible for setting the
+//! stream's timeouts.
 //!
 //! # Invariants
 //!
-//! * Exactly the bytes of the login are read: what follows belongs to the protocol behind. A server that does
-//!   not try to log in gets its first 8 bytes back.
+//! * Only the bytes of the authentication packets are read, because anything after them belongs to the quorum
+//!   or election protocol. If the learner does not attempt to authenticate, the 8 bytes that were read to
+//!   find that out are returned to the caller.
 
 use super::{Entry, Judge, Learner, LearnerStep, Server, ServerStep};
 use crate::auth::reason::Reason;
@@ -12,12 +14,12 @@ use crate::kerberos::quorum::learner::Speak;
 use crate::peer::auth_packet::{AuthPacket, BadPacket, Decoded};
 use std::io::{self, Read, Write};
 
-/// Why a login between servers did not come about.
+/// The reason why an authentication between members failed.
 #[derive(Debug)]
 pub enum DriveError {
-    /// The connection broke or timed out.
+    /// The connection failed or timed out.
     Io(io::Error),
-    /// One side does not accept the other.
+    /// One side rejected the other.
     Refused(Refusal),
 }
 
@@ -33,11 +35,11 @@ impl From<Refusal> for DriveError {
     }
 }
 
-/// Logs in at a server.
+/// Authenticates to the server at the other end of `stream`.
 ///
 /// # Errors
 ///
-/// The connection or the login failed; the connection is of no use any more.
+/// Fails on an I/O error or if authentication fails. The caller must then close the connection.
 pub fn drive_learner(stream: &mut (impl Read + Write), speak: impl Speak) -> Result<(), DriveError> {
     let mut learner = Learner::new(speak);
     let mut step = learner.begin()?;
@@ -50,18 +52,19 @@ pub fn drive_learner(stream: &mut (impl Read + Write), speak: impl Speak) -> Res
             First::Packet(packet) => step = learner.packet(&packet)?,
             First::Other(_) => {
                 return Err(
-                    Refusal::new(Reason::SaslSequence, "the server does not take part in the login").into()
+                    Refusal::new(Reason::SaslSequence, "the other server did not respond with SASL authentication").into()
                 );
             }
         }
     }
 }
 
-/// Lets a learner log in. With [`Entry::Unproven`] come the bytes that were read already.
+/// Authenticates the learner at the other end of `stream`. If the learner is admitted without authentication,
+/// also returns the bytes that have already been read from the stream.
 ///
 /// # Errors
 ///
-/// The connection or the login failed; the connection is to be closed.
+/// Fails on an I/O error or if authentication fails. The caller must then close the connection.
 pub fn drive_server(
     stream: &mut (impl Read + Write),
     judge: impl Judge,
@@ -80,7 +83,8 @@ pub fn drive_server(
                 return Ok((entry, rest));
             }
             ServerStep::Close(packet, refusal) => {
-                // The refusal is what counts; the learner may be gone already.
+                // Report the refusal even if it cannot be sent, because the learner may have disconnected
+                // already.
                 let _ = packet.map(|packet| send(stream, &packet));
                 return Err(refusal.into());
             }
@@ -88,8 +92,10 @@ pub fn drive_server(
     }
 }
 
+/// What was read from the stream.
 enum First {
     Packet(AuthPacket),
+    /// Bytes that are not the start of an authentication packet.
     Other(Vec<u8>),
 }
 
@@ -100,7 +106,7 @@ fn send(stream: &mut impl Write, packet: &AuthPacket) -> io::Result<()> {
     stream.flush()
 }
 
-/// Reads one packet, and not a byte more.
+/// Reads one packet, without reading past its end.
 fn read(stream: &mut impl Read) -> Result<First, DriveError> {
     let mut bytes = Vec::new();
     loop {

@@ -1,8 +1,10 @@
-//! The mechanisms of the server's side, as a [`Judge`] of learners.
+//! Connects the SASL server to the authentication between members, and restricts it to the principals that
+//! may join.
 //!
 //! # Invariants
 //!
-//! * Who may join is decided with the name, before the last reply: no learner hears of a success that is none.
+//! * A learner is authorized as soon as its name is known, which is before the last reply. It is therefore
+//!   never told that it succeeded and then rejected.
 
 use super::{Judge, Members, Verdict};
 use crate::auth::reason::Reason;
@@ -10,25 +12,28 @@ use crate::auth::sasl::{Mechanism, Refusal, SaslStep};
 use crate::kerberos::server::{Names, SaslServer};
 use std::sync::Arc;
 
-/// From proven names to names that may join, for a [`SaslServer`] between servers: Kerberos by `members`,
-/// DIGEST-MD5 by the users of its section, who are all servers.
+/// Returns the name mapper for a [`SaslServer`] that authenticates members. A Kerberos principal must be
+/// allowed by `members`. Every DIGEST-MD5 user is allowed, because the JAAS section lists only members.
 pub fn names(members: Members) -> Names {
     names_now(move |name| members.allow(name))
 }
 
-/// The same with members that may change while the server runs.
+/// Like `member_name_mapper`, but calls `allow` for each authentication, so the allowed principals can change
+/// at runtime.
 pub(super) fn names_now(allow: impl Fn(&str) -> bool + Send + Sync + 'static) -> Names {
     Arc::new(move |mechanism, name| match mechanism {
         Mechanism::Gssapi if !allow(name) => {
-            let text = "this principal is no server of the ensemble: it is neither listed nor of our own name and \
-                        realm with a server's host";
+            let text = "this principal is not a member of the ensemble: it is not in \
+                 quorum.auth.allowedPrincipals, and does not consist of this server's service name and \
+                 realm with the host of a member";
             Err(Refusal::new(Reason::AuthRefused, text).of(name))
         }
         Mechanism::Gssapi | Mechanism::DigestMd5 => Ok(name.to_owned()),
     })
 }
 
-/// A judge for one connection, of a server whose names are [`names`].
+/// Returns the verifier for one connection. `server` must have been built with one of the name mappers in
+/// this module.
 pub fn judge(server: &SaslServer) -> impl Judge + use<> {
     let mut exchange = server.exchange();
     move |token: &[u8]| match exchange.step(Some(token)) {

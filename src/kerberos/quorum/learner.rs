@@ -1,21 +1,22 @@
-//! The side that connects.
+//! The learner side of the authentication between members. It runs on the member that opens the connection.
 //!
 //! # Invariants
 //!
-//! * The server is believed only when its status is success and our mechanism is satisfied, too.
+//! * Authentication succeeds only if the server reports success and the local SASL mechanism has completed as
+//!   well.
 
 use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
 use crate::kerberos::initiator::{Conversation, Next};
 use crate::peer::auth_packet::{AuthPacket, Status};
 
-/// A SASL exchange of a client.
+/// The client side of a SASL exchange.
 pub trait Speak: Send {
-    /// Looks at the server's token, which is `None` at the start.
+    /// Processes the server's next token. Pass `None` to start the exchange.
     ///
     /// # Errors
     ///
-    /// Why there is no login.
+    /// Returns the reason why authentication failed.
     fn step(&mut self, token: Option<&[u8]>) -> Result<Next, Refusal>;
 }
 
@@ -25,53 +26,53 @@ impl Speak for Conversation {
     }
 }
 
-/// What the connection has to do.
+/// What the caller must do next on the connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LearnerStep {
     /// Send the packet and read the next one.
     Send(AuthPacket),
-    /// The login is done; the protocol behind begins.
+    /// Authentication has succeeded, and the quorum or election protocol can start.
     Done,
 }
 
-/// The exchange on one connection.
+/// The learner's state for one connection.
 pub struct Learner<S> {
     speak: S,
-    /// Our mechanism has sent its last token: only the verdict is missing.
+    /// Whether the mechanism has sent its last token, so that only the server's final status is outstanding.
     waiting: bool,
 }
 
 impl<S: Speak> Learner<S> {
-    /// An exchange that nothing was sent of yet.
+    /// Creates a learner that has not sent anything yet.
     pub fn new(speak: S) -> Learner<S> {
         Learner { speak, waiting: false }
     }
 
-    /// The first packet.
+    /// Returns the first packet to send.
     ///
     /// # Errors
     ///
-    /// There are no usable credentials.
+    /// Fails if there are no usable credentials.
     pub fn begin(&mut self) -> Result<LearnerStep, Refusal> {
         self.advance(None, false)
     }
 
-    /// The server's next packet.
+    /// Processes the server's next packet.
     ///
     /// # Errors
     ///
-    /// The server refuses us, or we do not believe it.
+    /// Fails if the server rejects this member, fails to authenticate itself, or violates the protocol.
     pub fn packet(&mut self, packet: &AuthPacket) -> Result<LearnerStep, Refusal> {
         let success = match packet.status {
             Status::Error => {
-                let text = "the server refuses this login; its log says why";
+                let text = "the other server rejected the authentication; see its log for the reason";
                 return Err(Refusal::new(Reason::AuthRefused, text));
             }
             Status::Success => true,
             Status::InProgress => false,
         };
         if self.waiting {
-            // GSSAPI ends with a packet without a token.
+            // With GSSAPI, the server's last packet carries a status but no token.
             return match (success, packet.token.as_deref().unwrap_or_default()) {
                 (true, []) => Ok(LearnerStep::Done),
                 _ => Err(out_of_turn()),
@@ -88,7 +89,7 @@ impl<S: Speak> Learner<S> {
                 self.waiting = true;
                 Ok(LearnerStep::Send(in_progress(token)))
             }
-            // A success that our mechanism does not know of, or its end without one.
+            // The server and the local mechanism disagree about whether the exchange is complete.
             (Next::Done, false) | (Next::Send(_) | Next::Last(_), true) => Err(out_of_turn()),
         }
     }
@@ -99,5 +100,5 @@ fn in_progress(token: Vec<u8>) -> AuthPacket {
 }
 
 fn out_of_turn() -> Refusal {
-    Refusal::new(Reason::SaslSequence, "the server's status does not fit the login")
+    Refusal::new(Reason::SaslSequence, "the other server sent a status that is unexpected at this step of the authentication")
 }

@@ -1,42 +1,44 @@
-//! Who may join an ensemble by Kerberos.
+//! Decides which Kerberos principals may join the ensemble.
 //!
-//! # Invariants
-//!
-//! * Names are compared whole and exactly; hosts without regard to case, as DNS does.
+//! Service names and realms are compared exactly. Hosts from the `server.N` lines are compared without regard
+//! to case, as in DNS. A principal from an explicit list must match exactly, including its host.
 
 use std::collections::BTreeSet;
 
-/// The principals that are let in.
+/// The principals that may join the ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Members {
-    /// Exactly these, in full: `quorum.auth.allowedPrincipals`. For ensembles whose servers share a principal.
+    /// Exactly the full principals listed in `quorum.auth.allowedPrincipals`. An ensemble whose members share
+    /// one principal needs this.
     Listed(BTreeSet<String>),
-    /// `name/host@REALM` of our own name and realm, with the host of a server.
+    /// Any principal `name/host@REALM` that has this member's service name and realm, and the host of an
+    /// ensemble member.
     OfServers {
-        /// First part of our own principal.
+        /// The first component of this member's principal.
         name: String,
-        /// Our own realm.
+        /// The realm of this member's principal.
         realm: String,
-        /// Hosts of the `server.N` lines, lower case.
+        /// The hosts in the `server.N` lines, in lower case.
         hosts: BTreeSet<String>,
     },
 }
 
 impl Members {
-    /// The servers of an ensemble, by our own principal.
+    /// Allows the given hosts, with the service name and realm of this member's principal `own`.
     ///
     /// # Errors
     ///
-    /// `own` is not `name/host@REALM` or `name@REALM`.
+    /// Fails if `own` does not have the form `name/host@REALM` or `name@REALM`.
     pub fn of_servers<'a>(own: &str, hosts: impl IntoIterator<Item = &'a str>) -> Result<Members, String> {
-        let wrong = || format!("{own:?} is no principal of a server: it reads name/host@REALM");
+        let wrong = || format!("{own:?} is not a valid server principal; the expected form is name/host@REALM");
         let (name, realm) = own.rsplit_once('@').filter(|(_, realm)| !realm.is_empty()).ok_or_else(wrong)?;
         let name = name.split('/').next().filter(|n| !n.is_empty()).ok_or_else(wrong)?;
         let hosts = hosts.into_iter().map(str::to_lowercase).collect();
         Ok(Members::OfServers { name: name.to_owned(), realm: realm.to_owned(), hosts })
     }
 
-    /// The host in a principal that was let in for its host; `None` where names are listed.
+    /// Returns the host component of a principal, if principals are authorized by their host. Returns `None`
+    /// if they are listed explicitly.
     pub fn host_of<'a>(&self, principal: &'a str) -> Option<&'a str> {
         match self {
             Members::Listed(_) => None,
@@ -44,7 +46,8 @@ impl Members {
         }
     }
 
-    /// The same rule for other hosts: the ensemble has changed.
+    /// Returns a copy with the hosts replaced, for use after a reconfiguration. An explicit list is
+    /// unchanged.
     #[must_use]
     pub fn with_hosts<'a>(&self, hosts: impl IntoIterator<Item = &'a str>) -> Members {
         match self {
@@ -57,7 +60,7 @@ impl Members {
         }
     }
 
-    /// May this full principal join?
+    /// Returns whether this full principal may join.
     pub fn allow(&self, principal: &str) -> bool {
         match self {
             Members::Listed(list) => list.contains(principal),
@@ -69,9 +72,10 @@ impl Members {
     }
 }
 
-/// Name and host of a principal of exactly these two parts in `realm`.
+/// Splits `name/host@REALM` into the name and the host. Returns `None` if the principal has another form or
+/// is not in `realm`.
 fn split<'a>(principal: &'a str, realm: &str) -> Option<(&'a str, &'a str)> {
-    // A quoted character could stand for a separator: no server is named so.
+    // An escaped `/` or `@` would be mistaken for a separator below. No member has such a name.
     if principal.contains('\\') {
         return None;
     }

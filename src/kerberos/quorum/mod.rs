@@ -1,15 +1,19 @@
-//! The login of a server at another server, in front of the quorum and election protocols.
+//! SASL authentication between ensemble members. It runs at the start of a connection, before the quorum or
+//! election protocol.
 //!
-//! Both sides are pure over tokens and packets; [`drive`] runs them over a blocking stream. The learner is
-//! whoever connects, the server whoever is connected to.
+//! As in ZooKeeper, the member that opens the connection is called the *learner* here and the member that
+//! accepts it the *server*, regardless of their roles in the ensemble. Both sides are state machines that
+//! consume and produce packets. `net::peering` runs them over the real connections, and [`drive_learner`] and
+//! [`drive_server`] run them over a blocking stream.
 //!
 //! # Invariants
 //!
-//! * Nothing of the protocol behind is looked at before the login is over.
-//! * A learner that tries and fails is closed, whatever the switches say; only one that does not try is let
-//!   through, and only while `quorum.auth.serverRequireSasl` is false. [`Entry`] tells which it was.
-//! * A Kerberos learner is checked by its whole principal: it is in a list of allowed ones, or is ours with
-//!   the host of a server of the ensemble. A shared first part, host or realm alone is not enough.
+//! * No message of the quorum or election protocol is processed before authentication has ended.
+//! * A learner that fails authentication is always disconnected. A learner that does not attempt it is
+//!   admitted only if `quorum.auth.serverRequireSasl` is false, and is then marked as unauthenticated.
+//! * A Kerberos learner is authorized by its full principal. That principal must either be listed explicitly,
+//!   or have this member's service name and realm together with the host of an ensemble member. A match of
+//!   only the service name, the host or the realm is not enough.
 
 mod config;
 mod doubts;

@@ -1,4 +1,5 @@
-//! Learner and server over loopback with DIGEST-MD5, and both against learners and servers that misbehave.
+//! Tests the learner and server sides against each other over loopback with DIGEST-MD5, and each side against
+//! a peer that violates the protocol.
 
 use super::learner::Speak;
 use super::*;
@@ -44,7 +45,7 @@ fn pair() -> (TcpStream, TcpStream) {
     (one, two)
 }
 
-/// Runs a server against what `learner` does; both outcomes.
+/// Runs the server side against the closure `learner`, and returns the results of both.
 fn run<T: Send + 'static>(
     required: bool,
     learner: impl FnOnce(TcpStream) -> T + Send + 'static,
@@ -107,7 +108,7 @@ fn rounds_are_counted() {
     for _ in 0..QUORUM_AUTH_ROUNDS {
         assert!(matches!(server.packet(&packet), ServerStep::Reply(_)));
     }
-    let ServerStep::Close(Some(last), refusal) = server.packet(&packet) else { panic!("goes on") };
+    let ServerStep::Close(Some(last), refusal) = server.packet(&packet) else { panic!("the exchange was not closed") };
     assert_eq!((last.status, refusal.reason), (Status::Error, Reason::SaslSequence));
     assert!(matches!(server.packet(&packet), ServerStep::Close(..)));
     assert!(matches!(server.no_attempt(), ServerStep::Close(..)));
@@ -116,7 +117,7 @@ fn rounds_are_counted() {
 #[test]
 fn a_learner_cannot_claim_the_servers_status() {
     for status in [Status::Success, Status::Error] {
-        let mut server = Server::new(|_: &[u8]| panic!("a token was looked at"), false);
+        let mut server = Server::new(|_: &[u8]| panic!("the token must not be processed"), false);
         let packet = AuthPacket { status, token: Some(vec![]) };
         assert!(matches!(server.packet(&packet), ServerStep::Close(Some(_), _)));
     }
@@ -133,12 +134,13 @@ impl Speak for Script {
 #[test]
 fn a_learner_believes_only_a_whole_login() {
     let packet = |status, token: Option<&[u8]>| AuthPacket { status, token: token.map(<[u8]>::to_vec) };
-    // GSSAPI: the verdict comes without a token.
+    // With GSSAPI, the final status arrives without a token.
     let mut gss = Learner::new(Script(vec![Next::Send(vec![1]), Next::Last(vec![2])]));
     assert!(matches!(gss.begin(), Ok(LearnerStep::Send(_))));
     assert!(matches!(gss.packet(&packet(Status::InProgress, Some(b"offer"))), Ok(LearnerStep::Send(_))));
     assert_eq!(gss.packet(&packet(Status::Success, None)), Ok(LearnerStep::Done));
-    // A success in the middle, an end that is no success, a token with the verdict, an error.
+    // Each of these must fail: success before the mechanism has finished, a finished mechanism without
+    // success, a token together with the final status, and an error status.
     for (script, status, token) in [
         (vec![Next::Send(vec![]), Next::Send(vec![])], Status::Success, None),
         (vec![Next::Send(vec![]), Next::Last(vec![])], Status::Success, None),

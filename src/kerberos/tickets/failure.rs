@@ -1,57 +1,57 @@
-//! What libkrb5 says when a login outward fails, and what helps.
-//!
-//! # Invariants
-//!
-//! * Every failure names what was tried, libkrb5's own text, and a cure.
+//! Turns libkrb5 errors from obtaining or renewing a ticket into messages for an operator. Each message names
+//! the operation that failed, quotes libkrb5's error and suggests a remedy.
 
 use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
 use crate::kerberos::krb5_ffi::KrbError;
 
-/// First code of krb5's own errors (`ERROR_TABLE_BASE_krb5`).
+/// The first error code of libkrb5 (`ERROR_TABLE_BASE_krb5`).
 const BASE: i32 = -1_765_328_384;
 
-/// `ENOENT` and `EACCES`, which a keytab that cannot be opened gives.
+/// `ENOENT` and `EACCES`, which libkrb5 returns for a keytab that it cannot open.
 const NO_FILE: i32 = 2;
 const NO_ACCESS: i32 = 13;
 
-/// Codes behind [`BASE`] with their reasons and cures.
+/// The errors that have a specific remedy. Each code is given as an offset from [`BASE`].
 const KNOWN: &[(i32, Reason, &str)] = &[
     (
         6,
         Reason::KrbOther,
-        "the KDC does not know this principal: compare name, case and realm with kadmin's listprincs",
+        "the KDC does not know this principal; compare its name, case and realm with the output of \
+         listprincs in kadmin",
     ),
     (
         7,
         Reason::KrbWrongService,
-        "the KDC does not know the service: set the server's principal (zookeeper.server.principal, --server-principal)",
+        "the KDC does not know the service; set the server's principal with zookeeper.server.principal \
+         or --server-principal",
     ),
     (14, Reason::KrbEnctype, "create AES keys for this principal and export its keytab again"),
     (
         23,
         Reason::KrbOther,
-        "the password, and with it the keytab, has expired at the KDC: change it and export the keytab again",
+        "the principal's password has expired at the KDC, which also invalidates the keytab; change the \
+         password and export the keytab again",
     ),
-    (24, Reason::KrbWrongKey, "the keytab is older than the key at the KDC: export it again"),
+    (24, Reason::KrbWrongKey, "the key in the keytab is out of date; export the keytab again"),
     (32, Reason::KrbTicketExpired, "run kinit, or use a keytab"),
-    (37, Reason::KrbSkew, "synchronise this clock and the KDC's (chronyc tracking)"),
+    (37, Reason::KrbSkew, "synchronize the clocks of this host and the KDC (check with chronyc tracking)"),
     (141, Reason::KrbOther, "run kinit, or name the right cache with --ccache"),
-    (154, Reason::KrbOther, "name the realm's KDC in krb5.conf, and check which krb5.conf is read"),
-    (156, Reason::KrbOther, "check that the KDC runs and that its port can be reached; krb5.conf names it"),
-    (181, Reason::KrbKeytab, "the keytab has no key of this principal: look with klist -k"),
+    (154, Reason::KrbOther, "list the realm's KDC in krb5.conf, and check which krb5.conf is in use"),
+    (156, Reason::KrbOther, "check that the KDC listed in krb5.conf is running and that its port is reachable"),
+    (181, Reason::KrbKeytab, "the keytab has no key for this principal; list its contents with klist -k"),
     (195, Reason::KrbOther, "run kinit, or name the right cache with --ccache"),
-    (224, Reason::KrbOther, "set default_realm in krb5.conf, and check which krb5.conf is read"),
+    (224, Reason::KrbOther, "set default_realm in krb5.conf, and check which krb5.conf is in use"),
 ];
 
-/// A failure of libkrb5 while `what` was tried.
+/// Builds the refusal for a libkrb5 error. `what` describes the operation that failed.
 pub fn failure(error: &KrbError, what: &str) -> Refusal {
     let offset = error.code.checked_sub(BASE);
     let known = KNOWN.iter().find(|(code, ..)| Some(*code) == offset);
     let (reason, cure) = match known {
         Some((_, reason, cure)) => (*reason, *cure),
         None if matches!(error.code, NO_FILE | NO_ACCESS) => {
-            (Reason::KrbKeytab, "check that the file exists and that this user may read it")
+            (Reason::KrbKeytab, "check that the file exists and that this user can read it")
         }
         None => (Reason::KrbOther, "run it again with KRB5_TRACE=/dev/stderr to see each step"),
     };

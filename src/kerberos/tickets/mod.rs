@@ -1,13 +1,16 @@
-//! Tickets for logins outward: out of a keytab, or out of a cache that somebody else filled.
+//! Keeps a valid ticket-granting ticket available for authenticating to servers.
+//!
+//! The ticket is either obtained with a keytab or read from an external cache that another program, such as
+//! `kinit`, has filled. A background thread renews it before it expires. Everything is done through libkrb5:
+//! no external command is run, and there is no password prompt.
 //!
 //! # Invariants
 //!
-//! * A cache that is not ours keeps its ticket: what is renewed lies in this process's memory. GSSAPI may add the
-//!   service ticket to it.
-//! * Renewal and fresh logins are calls of libkrb5: no command is run, nobody is asked for a password.
-//! * A ticket that has ended is not offered: the error names the cure.
-//! * Tickets that a server did not accept stay in use until new ones have arrived. They may have failed for another
-//!   reason, and the KDC may be down.
+//! * The ticket-granting ticket in an external cache is never replaced. A renewed ticket is stored in this
+//!   process's memory. GSSAPI may still add service tickets to the external cache.
+//! * An expired ticket is never handed out. The caller gets an error with the remedy instead.
+//! * Tickets that a server has rejected stay in use until new ones have been obtained, because the rejection
+//!   may have had another cause and the KDC may be down.
 
 mod failure;
 mod plan;
@@ -26,54 +29,56 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-/// Where tickets come from.
+/// Where the tickets come from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Source {
-    /// A key of a keytab.
+    /// Tickets are obtained from the KDC with a key from a keytab.
     Keytab {
-        /// The file.
+        /// The path of the keytab.
         path: PathBuf,
-        /// Whose key.
+        /// The principal to authenticate as.
         principal: String,
     },
-    /// A cache of tickets: FILE, DIR, KEYRING, KCM or MEMORY, as far as libkrb5 has them.
+    /// Tickets are read from an external cache of any type that libkrb5 supports, such as `FILE`, `DIR`,
+    /// `KEYRING`, `KCM` or `MEMORY`.
     Cache {
-        /// Its name; `None` is this user's default cache.
+        /// The name of the cache. `None` selects the user's default cache.
         name: Option<String>,
-        /// Whose tickets are expected in it, if that was said.
+        /// The principal that the tickets must belong to, if one is configured.
         principal: Option<String>,
     },
 }
 
-/// A live ticket, ready to be used.
+/// A ticket-granting ticket that is ready for use.
 #[derive(Clone, Debug)]
 pub struct Ready {
-    /// Whose it is.
+    /// The client principal.
     pub principal: String,
-    /// When it ends, seconds of Unix time.
+    /// When the ticket expires, in seconds since the Unix epoch.
     pub ends: i64,
     cache: Option<String>,
-    /// Keeps the cache while it is in use.
+    /// If the ticket is in an in-memory cache, this keeps that cache from being destroyed while it is in use.
     _own: Option<Arc<MemoryCache>>,
 }
 
 impl Ready {
-    /// The name of the cache it lies in; `None` is the default cache.
+    /// Returns the name of the cache that holds the ticket. `None` means the default cache.
     pub fn cache(&self) -> Option<&str> {
         self.cache.as_deref()
     }
 }
 
-/// Tickets that are kept alive for as long as this lives.
+/// Provides tickets from one source, and keeps them valid until it is dropped.
 #[derive(Debug)]
 pub struct Tickets {
     inner: Arc<Inner>,
-    /// Asks the keeper thread to replace the tickets. Closing the channel ends that thread.
+    /// Asks the renewal thread to replace the tickets. Closing the channel stops that thread.
     refusals: Arc<SyncSender<()>>,
-    /// The keeper's end of the channel, until the thread is started.
+    /// The receiving end of `refusals`. It is stored here until the renewal thread is started.
     unstarted: Mutex<Option<Receiver<()>>>,
 }
 
+/// The state that is shared with the renewal thread.
 #[derive(Debug)]
 struct Inner {
     source: Source,
@@ -82,11 +87,12 @@ struct Inner {
 
 #[derive(Debug, Default)]
 struct State {
+    /// The in-memory cache and its ticket, once this process has obtained or renewed one.
     own: Option<(Arc<MemoryCache>, Tgt)>,
 }
 
 impl Tickets {
-    /// Tickets of a source. Nothing is read before the first [`Tickets::ready`].
+    /// Creates a provider for `source`. Nothing is read until the first call to [`Tickets::ready`].
     pub fn new(source: Source) -> Tickets {
         let (sender, receiver) = sync_channel(1);
         Tickets {
@@ -96,39 +102,42 @@ impl Tickets {
         }
     }
 
-    /// A live ticket; logs in or renews if that is due. May block on the KDC.
+    /// Returns a valid ticket, after obtaining or renewing one if necessary. The first successful call starts
+    /// the renewal thread. May block on the KDC.
     ///
     /// # Errors
     ///
-    /// There is no live ticket, and none can be had: why, and what helps.
+    /// Fails if a ticket is needed and cannot be obtained. The refusal gives the cause and the remedy.
     pub fn ready(&self) -> Result<Ready, Refusal> {
         let ready = self.inner.tend(&mut self.inner.lock(), seconds())?;
         if let Some(refusals) = self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).take() {
             let inner = Arc::downgrade(&self.inner);
             let named = std::thread::Builder::new().name("tickets".to_owned());
-            // Without the thread, tickets are renewed when they are asked for: later, but not wrongly.
+            // If the thread cannot be spawned, this method still renews the tickets on demand.
             let _ = named.spawn(move || keep(&inner, &refusals));
         }
         Ok(ready)
     }
 
-    /// Starts to observe whether a server accepts one of these tickets.
+    /// Returns a guard that tracks whether a server accepts one of these tickets.
     pub fn offer(&self) -> Offer {
         Offer { refusals: Arc::downgrade(&self.refusals) }
     }
 }
 
-/// A ticket that is offered to a server. Dropping it without [`Offer::accepted`] has the tickets replaced.
+/// A guard for a ticket that is being sent to a server. Dropping it without calling `accepted` makes the
+/// renewal thread replace the tickets.
 ///
-/// A cached service ticket becomes useless when the server's keytab loses the key that it was issued for. The server does
-/// not say so: it sends a bare error or closes the connection. Every offer that is not accepted is therefore suspect.
+/// A cached service ticket becomes useless when the key that it was issued for is removed from the server's
+/// keytab. The server does not report that cause: it sends a generic error or closes the connection. Any
+/// ticket that is not accepted is therefore assumed to be outdated.
 #[derive(Debug)]
 pub struct Offer {
     refusals: Weak<SyncSender<()>>,
 }
 
 impl Offer {
-    /// The server could read the ticket.
+    /// Records that the server could decrypt the ticket, so no replacement is needed.
     pub fn accepted(mut self) {
         self.refusals = Weak::new();
     }
@@ -137,13 +146,15 @@ impl Offer {
 impl Drop for Offer {
     fn drop(&mut self) {
         if let Some(refusals) = self.refusals.upgrade() {
-            // This may run on the reactor and must not block. If the channel is full, a replacement is due anyway.
+            // This may run on a thread of the async runtime, so it must not block. If the channel is full, a
+            // replacement has already been requested.
             let _ = refusals.try_send(());
         }
     }
 }
 
-/// The keeper thread: renews the tickets when they are due and replaces refused ones, until the [`Tickets`] are dropped.
+/// The body of the renewal thread. It renews the tickets when they are due and replaces them after a
+/// rejection, until the [`Tickets`] value is dropped.
 fn keep(tickets: &Weak<Inner>, refusals: &Receiver<()>) {
     let mut wait = TICKET_LOOK_MIN_S;
     loop {
@@ -154,11 +165,13 @@ fn keep(tickets: &Weak<Inner>, refusals: &Receiver<()>) {
             Err(RecvTimeoutError::Timeout) => {}
             Ok(()) => {
                 inner.replace();
+                // If the rejection has another cause, new tickets will be rejected too. Pause, so that the
+                // KDC is not flooded.
                 std::thread::sleep(Duration::from_secs(TICKET_REPLACE_PAUSE_S));
             }
         }
         let now = seconds();
-        // What cannot be renewed is told to whoever asks for it.
+        // An error is not logged here. The next caller of `ready` tries again and receives it.
         wait = match inner.tend(&mut inner.lock(), now) {
             Ok(ready) => ready.look_in(now),
             Err(_) => TICKET_LOOK_MIN_S,
@@ -177,9 +190,11 @@ impl Inner {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Does what is due at `now`, and hands out what there is.
+    /// Obtains or renews the ticket if that is due at `now`, and returns the best one available.
     fn tend(&self, state: &mut State, now: i64) -> Result<Ready, Refusal> {
         let foreign = self.foreign(state)?;
+        // Plan for the ticket that expires last. The external one is newer if the user has run `kinit` since
+        // the last renewal.
         let known = match (&state.own, &foreign) {
             (Some((_, own)), Some(foreign)) if own.end >= foreign.end => Some(own),
             (_, Some(foreign)) => Some(foreign),
@@ -197,8 +212,10 @@ impl Inner {
         self.best(state, foreign).ok_or_else(|| ended(None, now))
     }
 
-    /// Moves to a new cache, which has no service tickets yet. The lock is not held while the KDC is asked, so that
-    /// an unreachable KDC does not delay authentications that the old tickets are still good for.
+    /// Switches to a new in-memory cache, which discards the cached service tickets.
+    ///
+    /// The lock is not held while the KDC is contacted, so an unreachable KDC does not delay authentications
+    /// that the old tickets are still good for.
     fn replace(&self) {
         let own = self.lock().own.as_ref().map(|(cache, _)| Arc::clone(cache));
         let renewed = |cache: Option<&str>| {
@@ -207,7 +224,8 @@ impl Inner {
         };
         let renewed_own =
             |refusal: Refusal| own.as_ref().and_then(|own| renewed(Some(own.name())).ok()).ok_or(refusal);
-        // Renewal needs no key, so it also works while this host's own keytab is out of date.
+        // Fall back to renewing the in-memory ticket. Renewal needs no long-term key, so it works even if
+        // this host's keytab is out of date.
         let fresh = match &self.source {
             Source::Keytab { .. } => self.login().or_else(renewed_own),
             Source::Cache { name, .. } => renewed(name.as_deref()).or_else(renewed_own),
@@ -227,12 +245,12 @@ impl Inner {
         }
     }
 
-    /// The ticket of a cache that is not ours, if that is our source.
+    /// Reads the ticket from the external cache. Returns `None` if the source is a keytab.
     fn foreign(&self, state: &State) -> Result<Option<Tgt>, Refusal> {
         let Source::Cache { name, principal } = &self.source else { return Ok(None) };
         let found = match krb5_ffi::look(name.as_deref()) {
             Ok(found) => found,
-            // A ticket of ours outlives the cache it was renewed from.
+            // The in-memory ticket remains usable after the cache that it was renewed from has been removed.
             Err(_) if state.own.is_some() => return Ok(None),
             Err(e) => return Err(failure(&e, &cache_name(name.as_deref()))),
         };
@@ -240,7 +258,8 @@ impl Inner {
             Some(wanted) if !is_of(&found.principal, wanted) => Err(Refusal::new(
                 Reason::KrbOther,
                 format!(
-                    "{} holds tickets of {}, not of {wanted}; run kinit {wanted}, or name another cache",
+                    "{} holds tickets for {} instead of {wanted}; run kinit {wanted}, or select another \
+                     cache",
                     cache_name(name.as_deref()),
                     found.principal
                 ),
@@ -249,15 +268,16 @@ impl Inner {
         }
     }
 
+    /// Obtains a new ticket-granting ticket from the KDC. This is possible only with a keytab.
     fn login(&self) -> Result<(Arc<MemoryCache>, Tgt), Refusal> {
         match &self.source {
             Source::Keytab { path, principal } => {
-                // Told before the KDC is asked: libkrb5 would name the KDC first.
+                // Check the keytab first. If the KDC is unreachable too, libkrb5 would report only that.
                 std::fs::File::open(path).map_err(|e| {
-                    let cure = "check that the file exists and that this user may read it";
+                    let cure = "check that the file exists and that this user can read it";
                     Refusal::new(Reason::KrbKeytab, format!("{}: {e}; {cure}", path.display())).of(principal)
                 })?;
-                // libkrb5 finds a key only by its exact spelling.
+                // libkrb5 matches the principal case-sensitively, so use the spelling from the keytab.
                 let held = keytab::read(path).unwrap_or_default();
                 let spelled = held.named(principal).map(|e| match principal.contains('@') {
                     true => e.principal(),
@@ -265,7 +285,7 @@ impl Inner {
                 });
                 krb5_ffi::login(spelled.as_ref().unwrap_or(principal), path)
                     .map(|(cache, tgt)| (Arc::new(cache), tgt))
-                    .map_err(|e| failure(&e, &format!("logging in as {principal} with {}", path.display())))
+                    .map_err(|e| failure(&e, &format!("authenticating as {principal} with the keytab {}", path.display())))
             }
             Source::Cache { name, .. } => {
                 let text = format!("{} holds no ticket; run kinit", cache_name(name.as_deref()));
@@ -274,7 +294,11 @@ impl Inner {
         }
     }
 
-    /// Renews; a failure counts only when there is neither a live ticket nor a keytab.
+    /// Renews the ticket: the in-memory one if `ours` is true, and the external one otherwise.
+    ///
+    /// If renewal fails and the source is a keytab, a new ticket is requested instead. An error is returned
+    /// only if that fails too and the current ticket has expired. With an external cache, a failure is only
+    /// logged.
     fn renew(&self, state: &mut State, ours: bool, now: i64) -> Result<(), Refusal> {
         let from = match (&self.source, &state.own) {
             (_, Some((own, _))) if ours => Some(own.name().to_owned()),
@@ -285,7 +309,8 @@ impl Inner {
             Ok((cache, tgt)) => state.own = Some((Arc::new(cache), tgt)),
             Err(e) => match (&self.source, &state.own) {
                 (Source::Keytab { .. }, _) => {
-                    // The KDC may be away for a while: a ticket that still lives does.
+                    // The KDC may be down temporarily, so keep using the current ticket for as long as it is
+                    // valid.
                     let alive = state.own.as_ref().is_some_and(|(_, own)| now < own.end);
                     match self.login() {
                         Ok(own) => state.own = Some(own),
@@ -301,7 +326,7 @@ impl Inner {
         Ok(())
     }
 
-    /// The ticket that ends last.
+    /// Returns whichever of the in-memory and the external ticket expires last.
     fn best(&self, state: &State, foreign: Option<Tgt>) -> Option<Ready> {
         let own = state.own.as_ref();
         match (own, foreign) {
@@ -339,7 +364,7 @@ fn cache_name(name: Option<&str>) -> String {
     name.map_or_else(|| "the default ticket cache".to_owned(), |name| format!("the ticket cache {name}"))
 }
 
-/// Is a full principal the one that was meant? A wanted name may lack its realm.
+/// Returns whether the principal `full` is the `wanted` one, which may be given without a realm.
 fn is_of(full: &str, wanted: &str) -> bool {
     full == wanted || (!wanted.contains('@') && full.rsplit_once('@').is_some_and(|(name, _)| name == wanted))
 }
@@ -348,7 +373,7 @@ fn ended(tgt: Option<&Tgt>, now: i64) -> Refusal {
     match tgt {
         Some(tgt) => Refusal::new(
             Reason::KrbTicketExpired,
-            format!("the ticket ended {} s ago; run kinit, or use a keytab", now.saturating_sub(tgt.end)),
+            format!("the ticket expired {} s ago; run kinit, or use a keytab", now.saturating_sub(tgt.end)),
         )
         .of(&*tgt.principal),
         None => Refusal::new(Reason::KrbTicketExpired, "there is no ticket; run kinit, or use a keytab"),

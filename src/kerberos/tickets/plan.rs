@@ -1,48 +1,45 @@
-//! What is to be done about a ticket-granting ticket, and when.
-//!
-//! # Invariants
-//!
-//! * Pure: times come in, a decision comes out.
+//! Decides when to renew or replace a ticket-granting ticket. The decision depends only on the times that the
+//! caller passes in.
 
 use crate::limits::{TICKET_LOOK_MAX_S, TICKET_LOOK_MIN_S};
 
-/// The life of a ticket, seconds of Unix time.
+/// The validity of a ticket. Times are in seconds since the Unix epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Life {
-    /// From when it is valid.
+    /// When the ticket becomes valid.
     pub start: i64,
-    /// Until when.
+    /// When the ticket expires.
     pub end: i64,
-    /// Until when it can be renewed; `None` if it cannot.
+    /// The deadline for renewing the ticket, or `None` if it is not renewable.
     pub renew_till: Option<i64>,
 }
 
-/// What is to be done.
+/// What to do with a ticket.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Plan {
-    /// Nothing yet.
+    /// Keep using the ticket.
     Keep,
     Renew,
-    /// Log in anew with the keytab.
+    /// Obtain a new ticket with the keytab.
     Login,
-    /// Nothing can be done, and it has ended.
+    /// The ticket has expired, and there is no keytab to obtain a new one with.
     Ended,
 }
 
 impl Life {
-    /// When 80 % of it are over, as Java renews.
+    /// Returns the time at which 80% of the lifetime has passed. The Java client renews at the same point.
     pub fn due(self) -> i64 {
         let length = self.end.saturating_sub(self.start).max(0);
         self.start.saturating_add(length / 5 * 4)
     }
 
-    /// What is to be done at `now`; `keytab`: there is one to log in with.
+    /// Decides what to do at `now`. `keytab` is true if a keytab is available to obtain a new ticket.
     pub fn plan(self, now: i64, keytab: bool) -> Plan {
         let alive = now < self.end;
         if alive && now < self.due() {
             return Plan::Keep;
         }
-        // Renewing helps only while the ticket lives and if it then lives longer.
+        // Renewal is possible only before the ticket expires, and useful only if it extends the lifetime.
         match (alive && self.renew_till.is_some_and(|till| till > self.end), keytab, alive) {
             (true, _, _) => Plan::Renew,
             (false, true, _) => Plan::Login,
@@ -51,7 +48,7 @@ impl Life {
         }
     }
 
-    /// Seconds until it should be looked at again.
+    /// Returns the number of seconds until the ticket should be checked again.
     pub fn look_in(self, now: i64) -> u64 {
         let due = if now < self.due() { self.due() } else { self.end };
         let wait = u64::try_from(due.saturating_sub(now)).unwrap_or(0);
@@ -74,13 +71,13 @@ mod tests {
             (1799, true, Some(9000), Plan::Keep),
             (1800, false, Some(9000), Plan::Renew),
             (1800, true, Some(9000), Plan::Renew),
-            // Renewal has ended, or there never was one: the keytab, if there is one.
+            // The ticket is not renewable, or cannot be extended further. The keytab is used if there is one.
             (1800, true, Some(2000), Plan::Login),
             (1800, true, None, Plan::Login),
             (1800, false, Some(2000), Plan::Keep),
             (1999, false, None, Plan::Keep),
             (2000, false, None, Plan::Ended),
-            // Nobody renews a ticket that has ended.
+            // An expired ticket cannot be renewed.
             (2000, false, Some(9000), Plan::Ended),
             (2000, true, Some(9000), Plan::Login),
             (900, true, None, Plan::Keep),
