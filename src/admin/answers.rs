@@ -1,10 +1,14 @@
-//! The answers to admin commands, as ZooKeeper 3.9.5 gives them: fields, their order, their types.
+//! Builds the JSON responses to HTTP admin commands.
 //!
 //! # Invariants
 //!
-//! * Data comes first, then `command` with the primary name, then `error`, null without one.
-//! * An unknown command and a server that does not serve are told with status 200, as in ZooKeeper.
-//! * An answer stays below [`FOUR_LETTER_ANSWER`]; one that was cut has the field `truncated`.
+//! * Field names, their order and their types match ZooKeeper 3.9.5.
+//! * The command's data comes first. It is followed by `command`, which holds the primary name, and by
+//!   `error`, which is null on success.
+//! * As in ZooKeeper, the responses for an unknown command and for a server that is not serving are sent with
+//!   HTTP status 200.
+//! * Lists are limited to about [`FOUR_LETTER_ANSWER`] bytes. A response with an incomplete list has the
+//!   field `truncated`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,12 +26,10 @@ use crate::types::usage::is_near;
 use crate::types::version::FULL_VERSION;
 use crate::types::{ServerRole, Usage};
 
-/// The version of tree digests (`DigestCalculator`).
+/// The version of the tree digest algorithm, as defined by ZooKeeper's `DigestCalculator`.
 const DIGEST_VERSION: i32 = 2;
 
-/// A finished answer: the fields of one command.
-///
-/// `data` gets the fields that every answer ends with.
+/// Completes a response by appending the `command` and `error` fields, unless `data` already has them.
 pub fn finish(command: &str, mut data: Fields, error: Option<&str>) -> Fields {
     if data.get("command").is_none() {
         data.push("command", command);
@@ -38,18 +40,23 @@ pub fn finish(command: &str, mut data: Fields, error: Option<&str>) -> Fields {
     data
 }
 
-/// The answer to a name that no command has.
+/// Returns the response to an unknown command name.
 pub fn unknown(name: &str) -> Fields {
     finish(name, Fields::new(), Some(&format!("Unknown command: {name}")))
 }
 
-/// Why `command` cannot be answered now, if it cannot.
+/// Returns an error response if `command` requires a serving server and this server is not serving.
+///
+/// `asked_as` is the name or alias that the client used. The response repeats it.
 pub fn not_serving(command: Command, asked_as: &str, source: &dyn AdminSource) -> Option<Fields> {
     let refuses = command.needs_serving() && !source.serving();
     refuses.then(|| finish(asked_as, Fields::new(), Some(NOT_SERVING)))
 }
 
-/// The answer to a command that looks or resets; snapshot, restore and shedding are the server's. `parameter` gives the query's values.
+/// Runs a command that reads state, resets statistics or sets the trace mask, and returns its response.
+///
+/// `parameter` looks up a query parameter of the request. The caller must handle `snapshot`, `restore` and
+/// `shed_connections` itself; this function does nothing for them.
 pub fn answer(
     command: Command,
     parameter: &dyn Fn(&str) -> Option<String>,
@@ -120,14 +127,16 @@ pub fn answer(
             let visit = |visit: super::VisitItem<'_>| source.watches_by_path(visit);
             grouped("path_to_session_ids", visit, &mut data);
         }
-        // Observers' numbers live as long as their connections.
+        // Resetting observer statistics has no effect, because they are kept for the lifetime of each
+        // observer's connection. `ruok` has no data to return.
         Command::ObserverConnectionStatReset | Command::Ruok => {}
+        // These commands are implemented in `server::admin`.
         Command::RestoreSnapshot | Command::Snapshot | Command::ShedConnections => {}
     }
     finish(command.name(), data, None)
 }
 
-/// Room for lists: past it nothing is added, and the answer says so.
+/// Tracks how many more bytes the lists of a response may use, and whether an element has been dropped.
 struct Room {
     left: usize,
     cut: bool,
@@ -138,6 +147,7 @@ impl Room {
         Room { left: FOUR_LETTER_ANSWER, cut: false }
     }
 
+    /// Reserves `bytes` for an element. Returns `Break` and marks the list as truncated if they do not fit.
     fn take(&mut self, bytes: usize) -> ControlFlow<()> {
         match self.left.checked_sub(bytes) {
             Some(left) => {
@@ -151,6 +161,7 @@ impl Room {
         }
     }
 
+    /// Adds the field `truncated` to the response if an element was dropped.
     fn tell(&self, data: &mut Fields) {
         if self.cut {
             data.put("truncated", true);
@@ -158,17 +169,19 @@ impl Room {
     }
 }
 
-/// About what an element of a list takes beside its text.
+/// Estimated size of a list element in bytes, not counting its own text.
 const ELEMENT: usize = 24;
-/// About what a connection takes.
+/// Estimated size of one connection's JSON object, in bytes.
 const CONNECTION: usize = 640;
 
+/// Adds the result of `usage`: the size of the subtree at `path`, the largest subtrees within it, and the
+/// znodes that come closest to `jute.maxbuffer`.
 fn usage(parameter: &dyn Fn(&str) -> Option<String>, source: &dyn AdminSource, data: &mut Fields) {
     let number =
         |name: &str, usual: usize, most: usize| match parameter(name).map(|text| text.parse::<usize>()) {
             None => Ok(usual),
             Some(Ok(number)) if (1..=most).contains(&number) => Ok(number),
-            Some(_) => Err(format!("{name} is a number from 1 to {most}")),
+            Some(_) => Err(format!("{name} must be a number from 1 to {most}")),
         };
     let (depth, top) = match (number("depth", 2, USAGE_DEPTH), number("top", CONSOLE_USAGE, CONSOLE_ROWS)) {
         (Ok(depth), Ok(top)) => (depth, top),
@@ -220,6 +233,7 @@ fn configuration(source: &dyn AdminSource, data: &mut Fields) {
     data.put("client_port_listen_backlog", conf.client_port_listen_backlog);
 }
 
+/// Adds the connections of the plaintext port and of the TLS port. `brief` omits the session details.
 fn connections(source: &dyn AdminSource, brief: bool, data: &mut Fields) {
     let mut room = Room::new();
     let mut rows = |list: &dyn Fn(VisitRow<'_>)| {
@@ -236,7 +250,7 @@ fn connections(source: &dyn AdminSource, brief: bool, data: &mut Fields) {
     room.tell(data);
 }
 
-/// `host:port`, as Jackson prints a socket's address.
+/// Formats a socket address as `host:port`, which is how Jackson serializes it.
 pub(super) fn host_and_port(address: SocketAddr) -> String {
     SocketAddr::new(address.ip().to_canonical(), address.port()).to_string()
 }
@@ -252,6 +266,7 @@ fn connection(row: &ConnectionRow, brief: bool) -> Fields {
         return fields;
     }
     let session = row.session.as_ref();
+    // A connection without a session has the same fields, filled with placeholder values.
     let number = |of: fn(&super::ConnectionSession) -> i64, none: i64| session.map_or(none, of);
     fields.push("session_id", number(|s| s.id.0, 0));
     fields.push("last_operation", session.map_or("NA", |s| s.last_operation));
@@ -274,7 +289,7 @@ fn sizes(sizes: BufferSizes) -> Fields {
         .with("max_buffer_size", sizes.max)
 }
 
-/// `server_stats`, the part that `stats` shares.
+/// Adds the fields of `server_stats`, which are also the first part of `stats`.
 fn server_stats(source: &dyn AdminSource, data: &mut Fields) {
     let (status, gauges, dirs) = (source.server(), source.gauges(), source.dirs());
     let counted = &source.metrics().stats;
@@ -311,6 +326,8 @@ fn server_stats(source: &dyn AdminSource, data: &mut Fields) {
 fn dump(source: &dyn AdminSource, data: &mut Fields) {
     let mut room = Room::new();
     let mut expiry = Fields::new();
+    // Only a leader or a standalone server tracks the expiry of global sessions. On a learner the object
+    // stays empty.
     if let SessionsStatus::Tracker { global, .. } = source.sessions() {
         for (time, sessions) in global.buckets {
             if room.take(ELEMENT * (1 + sessions.len())).is_break() {
@@ -325,7 +342,10 @@ fn dump(source: &dyn AdminSource, data: &mut Fields) {
     room.tell(data);
 }
 
-/// A list of groups, each an item followed by those of the other kind, as an object of lists.
+/// Adds the field `name`: an object that maps sessions to lists of paths, or paths to lists of sessions.
+///
+/// `list` yields a flat sequence in which each key is followed by its values. The first item determines
+/// whether the keys are sessions or paths, and every later item of that kind starts a new group.
 fn grouped(name: &str, list: impl FnOnce(super::VisitItem<'_>), data: &mut Fields) {
     let mut room = Room::new();
     let mut groups: Vec<(String, Vec<Json>)> = Vec::new();

@@ -1,10 +1,10 @@
-//! The commands of the admin server: names, methods, and what one has to be to give them.
+//! The table of HTTP admin commands: their names, their HTTP methods and the roles that they require.
 //!
 //! # Invariants
 //!
-//! * Every command of ZooKeeper 3.9.5 is there under all of its names, `shed_connections` of its master branch, and
-//!   our own `usage`.
-//! * What changes something needs more than the right to read.
+//! * The table contains every command of ZooKeeper 3.9.5 with all of its aliases. It also contains
+//!   `shed_connections` from ZooKeeper's master branch and Oxkeeper's own `usage`.
+//! * A command that changes anything requires a higher role than `Read`.
 
 use crate::auth::rules::{AdminRole as Role, WordRule};
 
@@ -12,45 +12,45 @@ use super::word::Word;
 
 macro_rules! commands {
     ($($command:ident $names:expr, $post:literal $serving:literal $role:ident, $is:literal;)*) => {
-        /// A command.
+        /// An HTTP admin command.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Command {
             $(#[doc = $is] $command,)*
         }
 
         impl Command {
-            /// All commands, by name.
+            /// All commands, sorted by primary name.
             pub const ALL: &[Command] = &[$(Command::$command,)*];
 
-            /// Its names, the primary one first.
+            /// Returns the command's primary name, followed by its aliases.
             pub fn names(self) -> &'static [&'static str] {
                 match self {
                     $(Command::$command => &$names,)*
                 }
             }
 
-            /// Is it asked by POST, not GET?
+            /// Returns whether the command must be sent with POST instead of GET.
             pub fn is_post(self) -> bool {
                 match self {
                     $(Command::$command => $post,)*
                 }
             }
 
-            /// Does it need a server that serves?
+            /// Returns whether the command is available only while the server is serving requests.
             pub fn needs_serving(self) -> bool {
                 match self {
                     $(Command::$command => $serving,)*
                 }
             }
 
-            /// What one has to be to give it.
+            /// Returns the role that a user needs to run the command.
             pub fn role(self) -> Role {
                 match self {
                     $(Command::$command => Role::$role,)*
                 }
             }
 
-            /// What it does.
+            /// Returns a one-line description of the command.
             pub fn meaning(self) -> &'static str {
                 match self {
                     $(Command::$command => $is,)*
@@ -60,51 +60,53 @@ macro_rules! commands {
     };
 }
 
+// Columns: variant, names, uses POST, needs a serving server, required role, description.
 commands! {
-    Configuration ["configuration", "conf", "config"], false true Read, "Configuration.";
-    ConnectionStatReset ["connection_stat_reset", "crst"], false true Operate, "Resets the numbers of the connections of the plain port.";
-    Connections ["connections", "cons"], false true Read, "Connections in full.";
-    Dirs ["dirs"], false true Read, "Sizes of the data directories.";
-    Dump ["dump"], false true Read, "Sessions by expiry, ephemeral znodes.";
-    Environment ["environment", "env", "envi"], false false Read, "Environment of the process.";
-    GetTraceMask ["get_trace_mask", "gtmk"], false false Read, "The trace mask.";
-    Hash ["hash"], false true Read, "The log of tree digests.";
-    InitialConfiguration ["initial_configuration", "icfg"], false true Read, "The text of zoo.cfg at the start, without secrets.";
-    IsReadOnly ["is_read_only", "isro"], false true Read, "Is the server read-only?";
-    LastSnapshot ["last_snapshot", "lsnp"], false true Read, "Zxid and time of the last snapshot.";
-    Leader ["leader", "lead"], false true Read, "Who leads.";
-    Monitor ["monitor", "mntr"], false false Read, "Metrics.";
-    ObserverConnectionStatReset ["observer_connection_stat_reset", "orst"], false true Operate, "Resets the numbers of the observers' connections.";
-    Observers ["observers", "obsr"], false true Read, "Observers of this server.";
-    RestoreSnapshot ["restore", "rest"], true true Restore, "Replaces the database by a snapshot.";
-    Ruok ["ruok"], false true Read, "Is the server serving?";
-    ServerStats ["server_stats", "srvr"], false true Read, "Server in short.";
+    Configuration ["configuration", "conf", "config"], false true Read, "Returns the server's configuration.";
+    ConnectionStatReset ["connection_stat_reset", "crst"], false true Operate, "Resets the statistics of the connections on the plaintext port.";
+    Connections ["connections", "cons"], false true Read, "Lists the client connections with their session details.";
+    Dirs ["dirs"], false true Read, "Returns the sizes of the data directories.";
+    Dump ["dump"], false true Read, "Lists the sessions by expiry time, and their ephemeral znodes.";
+    Environment ["environment", "env", "envi"], false false Read, "Returns the environment of the process.";
+    GetTraceMask ["get_trace_mask", "gtmk"], false false Read, "Returns the trace mask.";
+    Hash ["hash"], false true Read, "Returns the recent tree digests.";
+    InitialConfiguration ["initial_configuration", "icfg"], false true Read, "Returns zoo.cfg as it was at startup, with secrets redacted.";
+    IsReadOnly ["is_read_only", "isro"], false true Read, "Returns whether the server is in read-only mode.";
+    LastSnapshot ["last_snapshot", "lsnp"], false true Read, "Returns the zxid and the time of the latest snapshot.";
+    Leader ["leader", "lead"], false true Read, "Returns the ID and the address of the leader.";
+    Monitor ["monitor", "mntr"], false false Read, "Returns the metrics.";
+    ObserverConnectionStatReset ["observer_connection_stat_reset", "orst"], false true Operate, "Has no effect. In ZooKeeper it resets the statistics of observer connections.";
+    Observers ["observers", "obsr"], false true Read, "Lists the observers that are connected to this server.";
+    RestoreSnapshot ["restore", "rest"], true true Restore, "Replaces the database with an uploaded snapshot.";
+    Ruok ["ruok"], false true Read, "Checks that the server is serving requests.";
+    ServerStats ["server_stats", "srvr"], false true Read, "Returns the server's statistics.";
     SetTraceMask ["set_trace_mask", "stmk"], false false Operate, "Sets the trace mask.";
-    ShedConnections ["shed_connections", "shed"], true true Operate, "Closes a share of the connections, for balance.";
-    Snapshot ["snapshot", "snap"], false true Restore, "Takes a snapshot, and sends it.";
-    StatReset ["stat_reset", "srst"], false true Operate, "Resets the numbers of the server.";
-    Stats ["stats", "stat"], false true Read, "Server and connections in short.";
-    SystemProperties ["system_properties", "sysp"], false false Read, "What is configured, by property, without secrets.";
-    Usage ["usage"], false true Read, "The largest parts of the tree.";
-    VotingView ["voting_view"], false true Read, "Members with a vote.";
-    WatchSummary ["watch_summary", "wchs"], false true Read, "Number of watches.";
-    Watches ["watches", "wchc"], false true Read, "Watches by session.";
-    WatchesByPath ["watches_by_path", "wchp"], false true Read, "Watches by path.";
-    ZabState ["zabstate"], false false Read, "Phase of the protocol between servers.";
+    ShedConnections ["shed_connections", "shed"], true true Operate, "Closes a percentage of the client connections to rebalance the load.";
+    Snapshot ["snapshot", "snap"], false true Restore, "Takes a snapshot and streams it to the client.";
+    StatReset ["stat_reset", "srst"], false true Operate, "Resets the server's statistics.";
+    Stats ["stats", "stat"], false true Read, "Returns the server's statistics and a brief list of connections.";
+    SystemProperties ["system_properties", "sysp"], false false Read, "Returns the settings as Java properties, without secrets.";
+    Usage ["usage"], false true Read, "Lists the largest subtrees and znodes.";
+    VotingView ["voting_view"], false true Read, "Lists the voting members.";
+    WatchSummary ["watch_summary", "wchs"], false true Read, "Returns the number of data watches.";
+    Watches ["watches", "wchc"], false true Read, "Lists the data watches by session.";
+    WatchesByPath ["watches_by_path", "wchp"], false true Read, "Lists the data watches by path.";
+    ZabState ["zabstate"], false false Read, "Returns the current phase of the ZAB protocol.";
 }
 
 impl Command {
-    /// The command of this name; case counts.
+    /// Looks up a command by its primary name or an alias. The match is case-sensitive.
     pub fn parse(name: &str) -> Option<Command> {
         Command::ALL.iter().copied().find(|command| command.names().contains(&name))
     }
 
-    /// The name that it is listed by.
+    /// Returns the command's primary name.
     pub fn name(self) -> &'static str {
         self.names().first().copied().unwrap_or_default()
     }
 
-    /// Is it limited in rate and number, as the word of this name?
+    /// Returns whether the command is subject to the rate and concurrency limits. This is the case if one of
+    /// its aliases is an expensive four-letter word.
     pub fn is_expensive(self) -> bool {
         let of_word = |name: &&str| {
             Word::ALL.iter().any(|w| w.name() == *name && w.rule() == WordRule::ListedAndLimited)

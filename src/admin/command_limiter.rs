@@ -1,9 +1,9 @@
-//! Keeps expensive words from becoming a load: so many a second, so many at once.
+//! Limits the rate and the concurrency of expensive four-letter words and admin commands.
 //!
-//! # Invariants
-//!
-//! * Cheap words never wait and are never refused.
-//! * A permit is given back when its answer has left, however that ends.
+//! Commands such as `cons`, `dump` and `wchc` visit every connection, session or watch, so running them too
+//! often would slow the server down. A token bucket limits their rate, and a counter limits how many are in
+//! progress. A command that exceeds either limit is refused immediately. Cheap commands do not use the
+//! limiter, so they are never delayed or refused.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -14,21 +14,24 @@ use parking_lot::Mutex;
 use crate::limits::{FOUR_LETTER_AT_ONCE, FOUR_LETTER_BURST, FOUR_LETTER_PER_SECOND};
 use crate::types::Instant;
 
-/// A token bucket and a count of answers under way.
+/// Decides whether an expensive command may run.
 #[derive(Debug)]
 pub struct CommandLimiter {
     bucket: Mutex<Bucket>,
+    /// Number of permits that have not been dropped yet.
     running: Arc<AtomicUsize>,
 }
 
 #[derive(Debug)]
 struct Bucket {
-    /// Tokens in units of a nanosecond's refill, so that none is lost.
+    /// The available tokens, multiplied by `TOKEN_SCALE`.
     level: u64,
+    /// When the bucket was last refilled.
     filled: Instant,
 }
 
-/// What one answer takes out of the bucket.
+/// The value of one token, which is the cost of one command. It equals the number of nanoseconds in a second,
+/// so a refill is simply the elapsed nanoseconds times the rate per second, without rounding.
 const PRICE: u64 = 1_000_000_000;
 
 impl Default for CommandLimiter {
@@ -38,7 +41,8 @@ impl Default for CommandLimiter {
     }
 }
 
-/// The right to make one expensive answer; held until it has left.
+/// Permission to run one expensive command. Hold it until the response has been sent; dropping it frees the
+/// slot for another command.
 #[derive(Debug)]
 pub struct Permit(Arc<AtomicUsize>);
 
@@ -49,13 +53,18 @@ impl Drop for Permit {
 }
 
 impl CommandLimiter {
-    /// Asks for an expensive answer at `now`; none when there were too many.
+    /// Returns a permit for one expensive command, or `None` if the concurrency limit or the rate limit has
+    /// been reached.
     pub fn admit(&self, now: Instant) -> Option<Permit> {
         let take = |n: usize| (n < FOUR_LETTER_AT_ONCE).then_some(n + 1);
         self.running.fetch_update(AcqRel, Relaxed, take).ok()?;
+        // Create the permit before checking the bucket. If the bucket is empty, the early return drops the
+        // permit, which undoes the increment above.
         let permit = Permit(Arc::clone(&self.running));
         let mut bucket = self.bucket.lock();
         let passed = now.0.saturating_sub(bucket.filled.0);
+        // Threads read the clock before they take the lock, so `now` may be earlier than the last refill.
+        // Moving the refill time backwards would credit the same interval twice.
         bucket.filled = now.max(bucket.filled);
         let refill = passed.saturating_mul(FOUR_LETTER_PER_SECOND);
         bucket.level = bucket.level.saturating_add(refill).min(FOUR_LETTER_BURST * PRICE);

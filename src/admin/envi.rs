@@ -1,17 +1,15 @@
-//! The lines of `envi` (`Environment`).
+//! The output of the four-letter word `envi`, modeled on ZooKeeper's `Environment` class.
 //!
-//! # Invariants
-//!
-//! * All keys of ZooKeeper are there, in its order; what only a Java machine
-//!   has reads `<NA>`, as ZooKeeper prints what it does not know.
+//! All of ZooKeeper's keys are present, in the same order. Keys that only apply to a JVM have the value
+//! `<NA>`, which is what ZooKeeper prints for an unknown value.
 
 use crate::types::process::EnvironmentFacts;
 use crate::types::version::FULL_VERSION;
 
-/// What is printed for what is not known.
+/// The placeholder for an unknown value.
 pub const NOT_AVAILABLE: &str = "<NA>";
 
-/// The processor as Java names it.
+/// Returns the CPU architecture under the name that Java uses in `os.arch`.
 fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -21,8 +19,10 @@ fn architecture() -> &'static str {
     }
 }
 
-/// Keys and values of `envi`. `os.memory.max` is what the process may use,
-/// `os.memory.total` what it holds: ZooKeeper prints those of the Java heap.
+/// Returns the keys and values of `envi`.
+///
+/// ZooKeeper's `os.memory.*` keys describe the Java heap. Here, `os.memory.max` is the memory limit of the
+/// process and `os.memory.total` is its resident memory.
 pub fn environment(facts: &EnvironmentFacts) -> Vec<(&'static str, String)> {
     let known = |fact: &Option<String>| fact.clone().unwrap_or_else(|| NOT_AVAILABLE.to_owned());
     let absent = || NOT_AVAILABLE.to_owned();

@@ -1,8 +1,7 @@
-//! What the admin server is told beside what four-letter words are: both print from the same values.
+//! The server state that HTTP admin commands need in addition to what four-letter words use.
 //!
-//! # Invariants
-//!
-//! * Nothing here knows how the server keeps these facts.
+//! [`AdminSource`] extends [`StatusSource`], so both interfaces report the same values. The types here are
+//! plain data and do not depend on how the server stores its state.
 
 use std::net::SocketAddr;
 
@@ -11,74 +10,80 @@ use crate::config::quorum::Ensemble;
 use crate::types::usage::LargeZnodes;
 use crate::types::{ServerId, Subtree, Usage, Zxid};
 
-/// What a part of the tree takes.
+/// The size of a subtree and of its largest parts, for the `usage` command and the console.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UsageFacts {
-    /// Itself and all below.
+    /// Total usage of the requested znode and all of its descendants.
     pub all: Usage,
-    /// The largest parts of it, the largest first.
+    /// The largest subtrees below the requested znode, largest first.
     pub largest: Vec<Subtree>,
-    /// Is it too wide to be looked through? Then a larger part may be missing.
+    /// Whether the scan stopped before it had examined every candidate. If so, `largest` may be missing a
+    /// larger subtree.
     pub cut: bool,
-    /// Of the whole tree.
+    /// The znodes that come closest to `jute.maxbuffer` in the whole tree, regardless of the requested path.
     pub large: LargeZnodes,
-    /// `jute.maxbuffer`.
+    /// The value of `jute.maxbuffer`, in bytes.
     pub max_buffer: u64,
 }
 
-/// What a member of an ensemble is, and with whom.
+/// This server's position in its ensemble.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MemberFacts {
-    /// Who this is.
+    /// This server's ID.
     pub me: ServerId,
-    /// Whom it follows, or itself; nobody while a leader is looked for.
+    /// The ID of the leader, which may be this server. It is `None` during an election.
     pub leader: Option<ServerId>,
-    /// `election`, `discovery`, `synchronization` or `broadcast`.
+    /// The ZAB phase: `election`, `discovery`, `synchronization` or `broadcast`.
     pub phase: &'static str,
-    /// The configuration in force.
+    /// The current ensemble configuration.
     pub ensemble: Ensemble,
-    /// Where it listens for clients, if it does without TLS.
+    /// The address of the plaintext client port, if there is one.
     pub client_address: Option<String>,
 }
 
 impl MemberFacts {
-    /// Does it lead?
+    /// Returns whether this server is the leader.
     pub fn leads(&self) -> bool {
         self.leader == Some(self.me)
     }
 }
 
-/// An observer of this leader.
+/// An observer that is connected to this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObserverRow {
-    /// Its connection's other end, where that is known.
+    /// The remote address of the observer's connection, if it is known.
     pub address: Option<SocketAddr>,
-    /// Who it is.
+    /// The observer's server ID.
     pub server: ServerId,
-    /// Since when it is connected, milliseconds since 1970.
+    /// When the observer connected, in milliseconds since the Unix epoch.
     pub established_ms: i64,
-    /// The last transaction that it has acknowledged.
+    /// The last transaction that the observer has acknowledged.
     pub last_zxid: Zxid,
-    /// Packets that came from it.
+    /// Number of packets received from the observer.
     pub received: u64,
-    /// Packets that were sent to it.
+    /// Number of packets sent to the observer.
     pub sent: u64,
 }
 
-/// A server that tells the admin server about itself.
+/// Provides the server state for HTTP admin commands.
 pub trait AdminSource: Source {
-    /// `connections`, `stats`: the connections of the TLS port; those of the plain one are [`Source::connections`].
+    /// Visits the connections of the TLS port, for `connections` and `stats`. [`StatusSource::connections`]
+    /// visits those of the plaintext port.
     fn secure_connections(&self, visit: VisitRow<'_>);
-    /// What it is as a member of an ensemble; `None` when standalone.
+    /// Returns this server's position in its ensemble, or `None` on a standalone server.
     fn member(&self) -> Option<MemberFacts>;
-    /// `observers`: those that this server leads.
+    /// Returns the observers that are connected to this server.
     fn observers(&self) -> Vec<ObserverRow>;
-    /// `usage`: of a path, so many levels deep and at most so many rows; `None` without such a znode.
+    /// Returns the usage of the subtree at `path`, or `None` if that znode does not exist.
+    ///
+    /// The search for the largest subtrees descends `depth` levels, and each list has at most `most` rows.
     fn usage(&self, path: &str, depth: usize, most: usize) -> Option<UsageFacts>;
-    /// `last_snapshot`: zxid and time of the file, seconds since 1970.
+    /// Returns the zxid of the latest snapshot and the modification time of its file, in seconds since the
+    /// Unix epoch.
     fn last_snapshot(&self) -> Option<(Zxid, i64)>;
-    /// `initial_configuration`: the text of zoo.cfg at the start, values of secrets replaced.
+    /// Returns the text of zoo.cfg as it was at startup, with secret values redacted.
     fn initial_configuration(&self) -> String;
-    /// `system_properties`: settings by their Java property, and the process's environment; no secrets.
+    /// Returns the environment of the process and the settings under their Java property names, without
+    /// secrets.
     fn properties(&self) -> Vec<(String, String)>;
 }

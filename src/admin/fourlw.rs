@@ -1,10 +1,11 @@
-//! The answers to four-letter words, as ZooKeeper 3.9.5 prints them.
+//! Builds the responses to four-letter words.
 //!
 //! # Invariants
 //!
-//! * Every text is ZooKeeper's to the byte; only lists may end early, with a
-//!   line that says so, and control characters in names are escaped.
-//! * A word that needs a serving server says so when it is not serving.
+//! * Every response matches ZooKeeper 3.9.5 byte for byte, with two exceptions: an oversized response is
+//!   truncated and ends with a line that says so, and control characters in names are escaped.
+//! * While the server is not serving requests, every word that depends on its data is answered with
+//!   [`NOT_SERVING`].
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI64, AtomicU32};
@@ -21,24 +22,24 @@ use crate::types::text::escape;
 use crate::types::version::FULL_VERSION;
 use crate::types::{Instant, ServerRole};
 
-/// What a server says that does not serve at the moment.
+/// ZooKeeper's message for a server that is not serving requests.
 pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
-/// The trace mask ZooKeeper starts with: client requests, server packets,
-/// sessions, warnings.
+/// ZooKeeper's initial trace mask, which selects client requests, server packets, sessions and warnings.
 pub const DEFAULT_TRACE_MASK: i64 = 0b1_0011_0010;
 
-/// An answer, after which the connection is closed.
+/// The response to a four-letter word. The server closes the connection after sending it.
 #[derive(Debug)]
 pub struct Answer {
-    /// The text; may be empty.
+    /// The text to send, which may be empty.
     pub text: String,
-    /// Of an expensive word: whoever sends the text keeps it until the text has
-    /// left, so that clients that read slowly do not pile texts up.
+    /// The limiter's permit, if the word is expensive. The caller must hold it until the text has been sent,
+    /// so that large responses for slow clients cannot pile up in memory.
     pub permit: Option<Permit>,
 }
 
-/// Answers four-letter words: whitelist, limiter, trace mask.
+/// The handler for four-letter words. It holds the whitelist, the limiter for expensive words and the trace
+/// mask.
 #[derive(Debug)]
 pub struct FourLetterWords {
     whitelist: AtomicU32,
@@ -47,36 +48,38 @@ pub struct FourLetterWords {
 }
 
 impl FourLetterWords {
-    /// Answers the words of `whitelist`.
+    /// Creates a handler that accepts the words in `whitelist`.
     pub fn new(whitelist: Whitelist) -> Self {
         let (whitelist, limiter) = (AtomicU32::new(whitelist.bits()), CommandLimiter::default());
         Self { whitelist, limiter, trace_mask: AtomicI64::new(DEFAULT_TRACE_MASK) }
     }
 
-    /// From now on answers the words of `whitelist`.
+    /// Replaces the whitelist.
     pub fn allow(&self, whitelist: Whitelist) {
         self.whitelist.store(whitelist.bits(), Relaxed);
     }
 
-    /// May `word` be used?
+    /// Returns whether `word` is in the whitelist.
     pub fn allows(&self, word: Word) -> bool {
         Whitelist::from_bits(self.whitelist.load(Relaxed)).allows(word)
     }
 
-    /// Bytes to read after `word` before it is answered: 8 for `stmk` where it
-    /// may be used.
+    /// Returns the number of bytes that the caller must read after `word`. This is 8 for `stmk` if it is in
+    /// the whitelist, and 0 otherwise.
     pub fn argument_len(&self, word: Word) -> usize {
         if self.allows(word) { word.argument_len() } else { 0 }
     }
 
-    /// The answer to `word`, which was followed by `argument`. May wait for the
-    /// server's threads.
+    /// Runs `word` and returns its response. `argument` holds the bytes that followed the word.
+    ///
+    /// This call may block while it waits for the server's threads.
     pub fn answer(&self, word: Word, argument: &[u8], source: &dyn Source, now: Instant) -> Answer {
         if !self.allows(word) {
             let text = format!("{} is not executed because it is not in the whitelist.\n", word.name());
             return Answer { text, permit: None };
         }
         let mut permit = None;
+        // A server that is not serving replies with one fixed line, which needs no limit.
         if word.is_expensive() && source.serving() {
             permit = self.limiter.admit(now);
             if permit.is_none() {
@@ -92,7 +95,8 @@ impl FourLetterWords {
         Answer { text, permit }
     }
 
-    /// Sets the mask to eight bytes; fewer are not answered, as in ZooKeeper.
+    /// Handles `stmk`: sets the trace mask to the big-endian value of the first eight bytes and returns it as
+    /// text. As in ZooKeeper, a shorter argument gets an empty response.
     fn set_trace_mask(&self, argument: &[u8]) -> String {
         let Some(mask) = argument.first_chunk().map(|bytes| i64::from_be_bytes(*bytes)) else {
             return String::new();
@@ -101,29 +105,33 @@ impl FourLetterWords {
         mask.to_string()
     }
 
-    /// The trace mask is this from now on.
+    /// Sets the trace mask.
     pub fn trace_mask_is(&self, mask: i64) {
         self.trace_mask.store(mask, Relaxed);
     }
 
-    /// The limiter of expensive answers, words and admin commands alike.
+    /// Returns the limiter that expensive four-letter words and expensive admin commands share.
     pub fn limiter(&self) -> &CommandLimiter {
         &self.limiter
     }
 
-    /// The trace mask; kept for `gtmk`, and of no other effect.
+    /// Returns the trace mask. It is stored only so that `gtmk` can report it, and has no effect on logging.
     pub fn trace_mask(&self) -> i64 {
         self.trace_mask.load(Relaxed)
     }
 }
 
-/// The text of `word`, at most `limit` bytes and a line.
+/// Returns the response text for `word`, without checking the whitelist or the limiter.
+///
+/// The text is at most `limit` bytes long, plus one final line if it had to be truncated.
 pub fn render(word: Word, source: &dyn Source, limit: usize) -> String {
     if word.needs_serving() && !source.serving() {
+        // ZooKeeper ends this message with a newline for every word except `hash`.
         let end = if word == Word::Hash { "" } else { "\n" };
         return format!("{NOT_SERVING}{end}");
     }
     let mut text = Text::new(limit);
+    // The result can be ignored, because `text` remembers a truncation and `finish` reports it.
     let _ = match word {
         Word::Ruok => text.put(format_args!("imok")),
         Word::Isro => text.put(format_args!("{}", read_only(source))),
@@ -165,11 +173,13 @@ pub fn render(word: Word, source: &dyn Source, limit: usize) -> String {
             text.put(format_args!("{}", lines.collect::<String>()))
         }
         Word::Mntr => monitor(source, &mut text),
+        // `FourLetterWords::answer` handles the trace mask, and telnet's closing sequence has no response.
         Word::Gtmk | Word::Stmk | Word::TelnetClose => text.put(format_args!("")),
     };
     text.finish()
 }
 
+/// Returns the response to `isro`.
 fn read_only(source: &dyn Source) -> &'static str {
     if !source.serving() {
         "null"
@@ -180,7 +190,7 @@ fn read_only(source: &dyn Source) -> &'static str {
     }
 }
 
-/// `srvr`, and `stat` which lists the connections in between.
+/// Returns the response to `srvr` or `stat`. They differ only in that `stat` also lists the connections.
 fn server(word: Word, source: &dyn Source, mut text: Text) -> String {
     let status = source.server();
     let _ = text.put(format_args!("Zookeeper version: {FULL_VERSION}\n"));
@@ -213,6 +223,7 @@ fn server(word: Word, source: &dyn Source, mut text: Text) -> String {
     text.finish()
 }
 
+/// Returns the response to `conf`.
 fn conf(conf: &ConfStatus) -> String {
     let mut lines = format!(
         "clientPort={}\nsecureClientPort={}\ndataDir={}\ndataDirSize={}\ndataLogDir={}\ndataLogSize={}\n",
@@ -252,6 +263,7 @@ fn conf(conf: &ConfStatus) -> String {
     lines
 }
 
+/// Writes the response to `mntr`.
 fn monitor(source: &dyn Source, text: &mut Text) -> std::ops::ControlFlow<()> {
     let status = source.monitor();
     text.put(format_args!("zk_version\t{FULL_VERSION}\nzk_server_state\t{}\n", status.mode.as_str()))?;
@@ -262,6 +274,7 @@ fn monitor(source: &dyn Source, text: &mut Text) -> std::ops::ControlFlow<()> {
         text.put(format_args!("zk_observer_master_id\t{id}\n"))?;
     }
     mntr::lines(source.metrics(), &source.gauges(), &mut |key, value| {
+        // Keys of per-namespace metrics contain a path component that a client chose.
         let key = escape(key);
         let _ = match value {
             Value::Int(value) => text.put(format_args!("zk_{key}\t{value}\n")),

@@ -1,42 +1,41 @@
-//! JSON as ZooKeeper's admin server prints it: fields in their order, two spaces of indent, Java's numbers.
+//! A small JSON writer that reproduces the output of ZooKeeper's admin server.
+//!
+//! Fields keep their insertion order, objects are indented by two spaces, and numbers are formatted as in
+//! Java.
 //!
 //! # Invariants
 //!
-//! * The text is that of Jackson's default pretty printer, to the byte.
-//! * A string leaves no way out of its quotes, whatever stands in it.
+//! * The output matches Jackson's default pretty printer byte for byte.
+//! * Quotes, backslashes and control characters in strings and field names are always escaped.
 
 use std::fmt::Write as _;
 
 use crate::types::java::java_double;
 
-/// A value.
+/// A JSON value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Json {
-    /// `null`.
     Null,
-    /// `true`, `false`.
     Bool(bool),
-    /// A whole number.
     Int(i64),
-    /// A number with a fraction, as Java prints a double.
+    /// A floating-point number, formatted like a Java `double`.
     Double(f64),
     Text(String),
     List(Vec<Json>),
-    /// Fields in order.
     Object(Fields),
 }
 
-/// Fields in order.
+/// A JSON object whose fields keep their insertion order.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Fields(Vec<(String, Json)>);
 
 impl Fields {
-    /// No fields.
+    /// Creates an empty object.
     pub fn new() -> Fields {
         Fields::default()
     }
 
-    /// Adds a field behind the others; one that is there keeps its place and gets the new value.
+    /// Appends a field. If the field already exists, it keeps its position and its value is replaced.
     pub fn put(&mut self, name: impl Into<String>, value: impl Into<Json>) {
         let (name, value) = (name.into(), value.into());
         match self.0.iter_mut().find(|(n, _)| *n == name) {
@@ -45,19 +44,20 @@ impl Fields {
         }
     }
 
-    /// Adds a field whose name is known to be new: for long lists of fields.
+    /// Appends a field without checking for a duplicate name. This avoids the linear search of `put`, which
+    /// matters for objects with many fields.
     pub fn push(&mut self, name: impl Into<String>, value: impl Into<Json>) {
         self.0.push((name.into(), value.into()));
     }
 
-    /// The same with one more field.
+    /// Sets a field like `put` and returns the object, so that calls can be chained.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl Into<Json>) -> Fields {
         self.put(name, value);
         self
     }
 
-    /// The value of a field.
+    /// Returns the value of the field `name`.
     pub fn get(&self, name: &str) -> Option<&Json> {
         self.0.iter().find(|(n, _)| n == name).map(|(_, value)| value)
     }
@@ -123,7 +123,7 @@ impl From<Fields> for Json {
     }
 }
 
-/// The text of an object.
+/// Serializes an object to pretty-printed JSON.
 pub fn print(fields: &Fields) -> String {
     let mut text = String::new();
     object(fields, 0, &mut text);
@@ -142,7 +142,7 @@ fn value(json: &Json, depth: usize, out: &mut String) {
     }
 }
 
-/// Lists stand in one line, but for the objects in them.
+/// Writes an array on one line, as Jackson does. Only the objects inside it span several lines.
 fn list(values: &[Json], depth: usize, out: &mut String) {
     out.push('[');
     for (n, element) in values.iter().enumerate() {

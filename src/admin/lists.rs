@@ -1,8 +1,7 @@
-//! The long answers: connections, sessions, ephemeral znodes, watches.
+//! The four-letter-word responses that list connections, sessions, ephemeral znodes or watches.
 //!
-//! # Invariants
-//!
-//! * Elements are printed as they come; a list stops when its text is full.
+//! These lists can be very long. Each element is written as soon as the source yields it, and the iteration
+//! stops when the response reaches its size limit.
 
 use std::fmt::Display;
 use std::ops::ControlFlow;
@@ -12,7 +11,8 @@ use super::text::Text;
 use crate::types::java::{java_date, java_socket_address};
 use crate::types::text::escape;
 
-/// `cons`, and the part of `stat` that is `brief`.
+/// Writes the response to `cons`. With `brief` it omits the session details, which gives the client list of
+/// `stat`.
 pub(super) fn connections(source: &dyn Source, brief: bool, text: &mut Text) -> ControlFlow<()> {
     source.connections(&mut |row| connection(row, brief, text));
     text.put(format_args!("\n"))
@@ -48,7 +48,7 @@ fn connection(row: &ConnectionRow, brief: bool, text: &mut Text) -> ControlFlow<
     text.put(format_args!("{line})\n"))
 }
 
-/// `dump`.
+/// Writes the response to `dump`.
 pub(super) fn dump(source: &dyn Source, text: &mut Text) -> ControlFlow<()> {
     text.put(format_args!("SessionTracker dump:\n"))?;
     sessions(&source.sessions(), text)?;
@@ -64,6 +64,8 @@ pub(super) fn dump(source: &dyn Source, text: &mut Text) -> ControlFlow<()> {
     })
 }
 
+/// Writes the session part of `dump`: first the local sessions, if they are enabled, and then the global
+/// ones.
 fn sessions(sessions: &SessionsStatus, text: &mut Text) -> ControlFlow<()> {
     let (SessionsStatus::Tracker { local, .. } | SessionsStatus::Learner { local, .. }) = sessions;
     if let Some(local) = local {
@@ -88,7 +90,8 @@ fn sessions(sessions: &SessionsStatus, text: &mut Text) -> ControlFlow<()> {
     }
 }
 
-/// `ExpiryQueue.dump`, after the caller's word for the elements.
+/// Writes expiry buckets in the format of ZooKeeper's `ExpiryQueue.dump`. The caller has already written the
+/// start of the heading, such as `Session` or `Connections`.
 fn expiry_sets<'a, T, D: Display + 'a>(
     sets: &'a ExpirySets<T>,
     text: &mut Text,
@@ -104,7 +107,7 @@ fn expiry_sets<'a, T, D: Display + 'a>(
     ControlFlow::Continue(())
 }
 
-/// `wchc`.
+/// Writes the response to `wchc`.
 pub(super) fn watches_by_session(source: &dyn Source, text: &mut Text) -> ControlFlow<()> {
     source.watches_by_session(&mut |item| match item {
         Item::Session(session) => text.put(format_args!("{session}\n")),
@@ -113,7 +116,7 @@ pub(super) fn watches_by_session(source: &dyn Source, text: &mut Text) -> Contro
     text.put(format_args!("\n"))
 }
 
-/// `wchp`.
+/// Writes the response to `wchp`.
 pub(super) fn watches_by_path(source: &dyn Source, text: &mut Text) -> ControlFlow<()> {
     source.watches_by_path(&mut |item| match item {
         Item::Path(path) => text.put(format_args!("{}\n", escape(path))),

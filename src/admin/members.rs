@@ -1,15 +1,15 @@
-//! Admin commands about the ensemble: leader, members with a vote, observers, phase.
+//! The responses to the admin commands that describe the ensemble: `leader`, `voting_view`, `observers` and
+//! `zabstate`.
 //!
-//! # Invariants
-//!
-//! * A standalone server answers as ZooKeeper's does: it has no leader, no view and no phase.
+//! A standalone server responds as a standalone ZooKeeper does: it reports no leader, no voting members and
+//! no ZAB phase.
 
 use super::facts::AdminSource;
 use super::json::{Fields, Json};
 use crate::config::quorum::{Member, MemberKind};
 use crate::types::ServerRole;
 
-/// Hosts of IPv6 stand in brackets.
+/// Formats `host:port`, with brackets around an IPv6 address.
 fn host_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
@@ -18,7 +18,7 @@ fn texts(texts: impl IntoIterator<Item = String>) -> Vec<Json> {
     texts.into_iter().map(Json::from).collect()
 }
 
-/// `leader`.
+/// Adds the fields of the `leader` command.
 pub(super) fn leader(source: &dyn AdminSource, data: &mut Fields) {
     let Some(member) = source.member() else {
         return data.put("error", "server is not initialized");
@@ -31,7 +31,7 @@ pub(super) fn leader(source: &dyn AdminSource, data: &mut Fields) {
     data.put("leader_ip", host.unwrap_or_default());
 }
 
-/// `voting_view`.
+/// Adds the fields of the `voting_view` command.
 pub(super) fn voting_view(source: &dyn AdminSource, data: &mut Fields) {
     let mut view = Fields::new();
     if let Some(member) = source.member() {
@@ -53,7 +53,7 @@ fn server(member: &Member) -> Fields {
         .with("learner_type", if member.role == MemberKind::Participant { "participant" } else { "observer" })
 }
 
-/// `observers`.
+/// Adds the fields of the `observers` command.
 pub(super) fn observers(source: &dyn AdminSource, data: &mut Fields) {
     let rows = source.observers();
     data.put("synced_observers", rows.len());
@@ -63,7 +63,8 @@ pub(super) fn observers(source: &dyn AdminSource, data: &mut Fields) {
             .with("remote_socket_address", address.unwrap_or_default())
             .with("sid", row.server.0)
             .with("established", row.established_ms)
-            // What waits is sent as fast as the other end takes it; packets are not kept apart.
+            // ZooKeeper's format requires the two queue fields. Oxkeeper does not report the send queue here,
+            // so they are always 0.
             .with("queued_packets", 0)
             .with("queued_packets_size", 0)
             .with("packets_received", row.received)
@@ -75,7 +76,8 @@ pub(super) fn observers(source: &dyn AdminSource, data: &mut Fields) {
     data.put("observers", rows.collect::<Vec<_>>());
 }
 
-/// Several addresses of a server, as Java prints the object that holds them.
+/// Describes a server's addresses with the same fields that ZooKeeper outputs when it serializes its Java
+/// object for them. Reachability is not tested: every address is reported as reachable.
 fn addresses(all: &[(String, u16)]) -> Fields {
     let shown = || texts(all.iter().map(|(host, port)| host_port(host, *port)));
     let wildcard = texts(all.iter().map(|(host, port)| {
@@ -97,7 +99,7 @@ fn addresses(all: &[(String, u16)]) -> Fields {
         .with("reachable_or_one", one)
 }
 
-/// `zabstate`.
+/// Adds the fields of the `zabstate` command.
 pub(super) fn zab_state(source: &dyn AdminSource, data: &mut Fields) {
     let Some(member) = source.member().filter(|_| source.serving()) else {
         data.put("voting", false);

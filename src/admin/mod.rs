@@ -1,33 +1,38 @@
-//! HTTP commands, four-letter words.
+//! The administrative interfaces: four-letter words, HTTP admin commands and the web console.
 //!
-//! | module | |
+//! This module only formats responses. It reads the server's state through the traits [`StatusSource`] and
+//! [`AdminSource`], which the `server` module implements, so the output can be tested without a running
+//! server.
+//!
+//! | module | purpose |
 //! |---|---|
-//! | [`word`] | the words, the whitelist |
-//! | [`fourlw`] | their answers |
-//! | [`status`] | what the server tells: plain values and the trait [`Source`] |
-//! | [`envi`] | the environment |
-//! | `lists`, [`text`], [`command_limiter`] | long answers, bounded in size, rate and number |
-//! | [`command`] | the commands of the admin server |
-//! | [`answers`], `members` | what they answer |
-//! | [`facts`] | what the server tells them beside [`status`] |
-//! | [`json`] | fields as text |
-//! | [`rate`] | how often a snapshot may be taken |
-//! | [`console`] | the pages for people |
+//! | [`word`] | the four-letter words and their whitelist |
+//! | [`fourlw`] | the responses to four-letter words |
+//! | [`status`] | the [`StatusSource`] trait and the data types that it returns |
+//! | [`envi`] | the output of `envi` |
+//! | `lists`, [`text`] | long text responses and the limit on their size |
+//! | [`command_limiter`] | rate and concurrency limits for expensive commands |
+//! | [`command`] | the table of HTTP admin commands |
+//! | [`answers`], `members` | the responses to HTTP admin commands |
+//! | [`facts`] | the additional server state that HTTP admin commands need |
+//! | [`json`] | JSON output in ZooKeeper's format |
+//! | [`rate`] | the rate limit for the `snapshot` and `restore` commands |
+//! | [`console`] | the HTML pages of the web console |
 //!
-//! A connection whose first four bytes are a word does:
+//! The server handles a connection that starts with a four-letter word as follows:
 //!
 //! ```text
-//! word = Word::parse(first4)?             // none: the length of a frame
+//! word = Word::parse(first4)?          // `None` means that the bytes are a frame length
 //! argument = read words.argument_len(word) bytes
-//! answer = words.answer(word, argument, &source, now)  // may wait: not on a reactor thread
-//! write answer.text; close; drop(answer.permit)
+//! response = words.answer(word, argument, &source, now)  // may block: do not call on a reactor thread
+//! write response.text; close; drop(response.permit)
 //! ```
 //!
 //! # Invariants
 //!
-//! * Commands know the server only through [`Source`].
-//! * No command can be made to hold more than a bounded text, and only so many
-//!   expensive ones are answered at once.
+//! * Commands access the server only through [`StatusSource`] and [`AdminSource`].
+//! * The memory that commands use is bounded: each response has a maximum size, and only a limited number of
+//!   expensive commands run at the same time.
 
 pub mod answers;
 pub mod command;

@@ -1,8 +1,4 @@
-//! How often something expensive may be done (`RateLimiter`).
-//!
-//! # Invariants
-//!
-//! * Whatever the clock does, nothing passes twice within an interval.
+//! The rate limit for the `snapshot` and `restore` admin commands, modeled on ZooKeeper's `RateLimiter`.
 
 use std::time::Duration;
 
@@ -10,20 +6,22 @@ use parking_lot::Mutex;
 
 use crate::types::Instant;
 
-/// Lets one through an interval.
+/// Allows an operation at most once per interval. This holds even if the times that callers pass in go
+/// backwards.
 #[derive(Debug)]
 pub struct RateLimiter {
     interval: Duration,
+    /// When the operation was last allowed.
     last: Mutex<Option<Instant>>,
 }
 
 impl RateLimiter {
-    /// One in `interval`; the first at once.
+    /// Creates a limiter that allows the first call immediately and then one call per `interval`.
     pub fn new(interval: Duration) -> RateLimiter {
         RateLimiter { interval, last: Mutex::new(None) }
     }
 
-    /// May it be done at `now`?
+    /// Returns whether the operation may run at `now`. If it may, a new interval starts.
     pub fn allow(&self, now: Instant) -> bool {
         let mut last = self.last.lock();
         let passes = last.is_none_or(|last| now > last + self.interval);

@@ -1,12 +1,9 @@
-//! What a server tells about itself: plain values, and the trait that gives them.
+//! The [`StatusSource`] trait, through which commands read the server's state, and the data types that it
+//! returns.
 //!
-//! The server implements [`Source`]; a command asks it only for what it prints.
-//!
-//! # Invariants
-//!
-//! * Nothing here knows how the server keeps these facts.
-//! * Lists that can be long are handed over one element at a time and stop
-//!   when the reader has enough.
+//! The types are plain data and do not depend on how the server stores its state. Each command calls only the
+//! methods whose results it prints. Lists that can be long are passed to a visitor one element at a time, so
+//! that a command can stop as soon as its response is full.
 
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
@@ -14,36 +11,36 @@ use std::ops::ControlFlow;
 use crate::metrics::{BufferSizes, Gauges, Metrics, ServerStats};
 use crate::types::{ServerRole, SessionId, Zxid};
 
-/// The facts of `srvr` and `stat`.
+/// The values that `srvr` and `stat` print.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServerStatus {
-    /// What the server is.
+    /// The server's current role.
     pub mode: ServerRole,
-    /// Smallest request latency, milliseconds.
+    /// Minimum request latency, in milliseconds.
     pub min_latency: i64,
-    /// Mean request latency, milliseconds, four decimals.
+    /// Mean request latency in milliseconds, rounded to four decimal places.
     pub avg_latency: f64,
-    /// Largest request latency, milliseconds.
+    /// Maximum request latency, in milliseconds.
     pub max_latency: i64,
-    /// Packets received from clients.
+    /// Number of packets received from clients.
     pub received: u64,
-    /// Packets sent to clients.
+    /// Number of packets sent to clients.
     pub sent: u64,
-    /// Open client connections, this one included.
+    /// Number of open client connections, including the one that sent the command.
     pub connections: usize,
-    /// Requests under way.
+    /// Number of requests in flight.
     pub outstanding: u64,
     /// The last applied transaction.
     pub zxid: Zxid,
-    /// Znodes, the root counted twice as ZooKeeper does: 5 in an empty tree.
+    /// Number of znodes. As in ZooKeeper, the root is counted twice, so a new tree has 5.
     pub node_count: u64,
-    /// Sizes of proposals, on a leader.
+    /// The sizes of proposals. Only a leader reports them.
     pub proposal_sizes: Option<BufferSizes>,
 }
 
 impl ServerStatus {
-    /// A status with everything that `stats` knows; the rest is zero, and is
-    /// the server's to fill in.
+    /// Creates a status with the latencies and packet counts from `stats`. The caller must fill in the other
+    /// fields, which start at zero.
     pub fn of(mode: ServerRole, stats: &ServerStats) -> Self {
         let latency = stats.request_latency.read();
         Self {
@@ -62,112 +59,114 @@ impl ServerStatus {
     }
 }
 
-/// The facts of `conf`.
+/// The values that `conf` prints.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfStatus {
-    /// The plain client port, -1 without one.
+    /// The plaintext client port, or -1 if there is none.
     pub client_port: i32,
-    /// The TLS client port, -1 without one.
+    /// The TLS client port, or -1 if there is none.
     pub secure_client_port: i32,
-    /// Absolute path of the snapshots' folder (`version-2`).
+    /// Absolute path of the `version-2` directory that holds the snapshots.
     pub data_dir: String,
-    /// Absolute path of the logs' folder (`version-2`).
+    /// Absolute path of the `version-2` directory that holds the transaction logs.
     pub data_log_dir: String,
-    /// Sizes of both.
+    /// The sizes of these two directories.
     pub sizes: DirSizes,
-    /// `tickTime`, milliseconds.
+    /// The value of `tickTime`, in milliseconds.
     pub tick_time: i32,
-    /// `maxClientCnxns`.
+    /// The value of `maxClientCnxns`.
     pub max_client_cnxns: i32,
-    /// `minSessionTimeout`, milliseconds.
+    /// The value of `minSessionTimeout`, in milliseconds.
     pub min_session_timeout: i32,
-    /// `maxSessionTimeout`, milliseconds.
+    /// The value of `maxSessionTimeout`, in milliseconds.
     pub max_session_timeout: i32,
-    /// `clientPortListenBacklog`, -1 for the system's default.
+    /// The value of `clientPortListenBacklog`, or -1 for the operating system's default.
     pub client_port_listen_backlog: i32,
-    /// The server's id, 0 when standalone.
+    /// The server's ID, or 0 on a standalone server.
     pub server_id: i64,
-    /// What a member of a quorum adds.
+    /// The ensemble settings, or `None` on a standalone server.
     pub quorum: Option<QuorumConf>,
 }
 
-/// What `conf` adds on a member of a quorum.
+/// The additional values that `conf` prints on a member of an ensemble.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumConf {
-    /// `initLimit`, ticks.
+    /// The value of `initLimit`, in ticks.
     pub init_limit: i32,
-    /// `syncLimit`, ticks.
+    /// The value of `syncLimit`, in ticks.
     pub sync_limit: i32,
-    /// `electionAlg`: 3.
+    /// The value of `electionAlg`, which is always 3.
     pub election_alg: i32,
-    /// Own election ports.
+    /// This server's election ports.
     pub election_ports: Vec<u16>,
-    /// Own quorum ports.
+    /// This server's quorum ports.
     pub quorum_ports: Vec<u16>,
-    /// Does this server vote?
+    /// Whether this server is a voting member rather than an observer.
     pub participant: bool,
-    /// The members, one `server.N=…` line each, and last `version=<hex>`
-    /// without a line end; none in read-only mode.
+    /// The member list: one `server.N=…` line per member, followed by `version=<hex>` without a trailing
+    /// newline. It is `None` in read-only mode.
     pub membership: Option<String>,
 }
 
-/// Bytes of the data directories, preallocated length counted.
+/// The sizes of the data directories in bytes, including space that is preallocated in files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct DirSizes {
-    /// Snapshots.
+    /// Size of the snapshot directory.
     pub data: u64,
+    /// Size of the transaction log directory.
     pub log: u64,
 }
 
-/// A client connection, for `cons` and `stat`.
+/// A client connection, as listed by `cons` and `stat`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionRow {
     /// The client's address.
     pub peer: SocketAddr,
-    /// 1 reads, 4 has output waiting, 0 neither (held back, or the connection
-    /// that asks).
+    /// A bit mask like the interest set of a Java NIO selection key: 1 if the server is reading from the
+    /// connection, and 4 if output is waiting to be written. The read bit is clear while the connection is
+    /// throttled, and on the connection that sent the command.
     pub interest_ops: u32,
-    /// Requests under way.
+    /// Number of requests in flight.
     pub outstanding: u64,
-    /// Packets received.
+    /// Number of packets received from the client.
     pub received: u64,
-    /// Packets sent.
+    /// Number of packets sent to the client.
     pub sent: u64,
-    /// Its session, once there is one.
+    /// The connection's session, or `None` if it has not been established yet.
     pub session: Option<ConnectionSession>,
 }
 
-/// The session part of a row of `cons`.
+/// The session details that `cons` prints for a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionSession {
-    /// The session.
     pub id: SessionId,
-    /// The last operation's four letters, `NA` before the first.
+    /// ZooKeeper's abbreviation for the last operation, such as `GETD`, or `NA` if there has been none.
     pub last_operation: &'static str,
-    /// When the connection was made, milliseconds since 1970.
+    /// When the connection was established, in milliseconds since the Unix epoch.
     pub established_ms: i64,
-    /// Session time-out, milliseconds.
+    /// The session timeout, in milliseconds.
     pub timeout_ms: i32,
-    /// The last request's xid; -1 before the first.
+    /// The xid of the last request, or -1 if there has been none.
     pub last_cxid: i64,
-    /// The zxid of the last reply, -1 before the first.
+    /// The zxid in the last reply, or -1 if there has been none.
     pub last_zxid: i64,
-    /// When the last reply was made, milliseconds of the monotonic clock.
+    /// When the last reply was created, in milliseconds on the monotonic clock.
     pub last_response_ms: i64,
-    /// Latency of the last request, milliseconds.
+    /// Latency of the last request, in milliseconds.
     pub last_latency: i64,
-    /// Smallest latency.
+    /// Minimum request latency, in milliseconds.
     pub min_latency: i64,
-    /// Mean latency, rounded down.
+    /// Mean request latency in milliseconds, rounded down.
     pub avg_latency: i64,
-    /// Largest latency.
+    /// Maximum request latency, in milliseconds.
     pub max_latency: i64,
 }
 
-/// Elements by the time at which they expire (`ExpiryQueue`).
+/// Sessions or connections grouped by expiry time, like the contents of ZooKeeper's `ExpiryQueue`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExpirySets<T> {
-    /// (milliseconds since 1970, elements), by time.
+    /// Each expiry time, in milliseconds since the Unix epoch, with the elements that expire then. The
+    /// buckets are sorted by time.
     pub buckets: Vec<(i64, Vec<T>)>,
 }
 
@@ -178,8 +177,8 @@ impl<T> Default for ExpirySets<T> {
 }
 
 impl<T> ExpirySets<T> {
-    /// Sorts elements into buckets: each with the time, in milliseconds since
-    /// 1970, at which it expires.
+    /// Groups elements by expiry time. Each item pairs that time, in milliseconds since the Unix epoch, with
+    /// an element.
     pub fn group(elements: impl IntoIterator<Item = (i64, T)>) -> Self {
         let mut buckets = std::collections::BTreeMap::<i64, Vec<T>>::new();
         for (time, element) in elements {
@@ -188,113 +187,117 @@ impl<T> ExpirySets<T> {
         Self { buckets: buckets.into_iter().collect() }
     }
 
-    /// Number of elements.
+    /// Returns the total number of elements in all buckets.
     pub fn len(&self) -> usize {
         self.buckets.iter().map(|(_, elements)| elements.len()).sum()
     }
 
-    /// Is there no element?
+    /// Returns whether all buckets are empty.
     pub fn is_empty(&self) -> bool {
         self.buckets.iter().all(|(_, elements)| elements.is_empty())
     }
 }
 
-/// The sessions, for `dump`.
+/// The sessions that `dump` lists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SessionsStatus {
-    /// Standalone or leader: it tracks all sessions.
+    /// The sessions on a leader or a standalone server, which tracks the expiry of all global sessions.
     Tracker {
-        /// Local sessions, where they are enabled.
+        /// The local sessions, or `None` if local sessions are disabled.
         local: Option<ExpirySets<SessionId>>,
-        /// Sessions of the ensemble.
+        /// The global sessions, which the whole ensemble knows.
         global: ExpirySets<SessionId>,
     },
-    /// Follower or observer: the leader tracks.
+    /// The sessions on a follower or an observer. Only the leader knows when global sessions expire.
     Learner {
-        /// Local sessions, where they are enabled.
+        /// The local sessions, or `None` if local sessions are disabled.
         local: Option<ExpirySets<SessionId>>,
-        /// (session, time-out in milliseconds) of the ensemble's sessions.
+        /// The global sessions, each with its timeout in milliseconds.
         global: Vec<(SessionId, i32)>,
     },
 }
 
-/// The facts of `wchs`.
+/// The values that `wchs` prints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct WatchSummary {
-    /// Connections that watch data.
+    /// Number of connections that have data watches.
     pub connections: usize,
-    /// Paths whose data is watched.
+    /// Number of paths that have data watches.
     pub paths: usize,
-    /// Data watches.
+    /// Total number of data watches.
     pub watches: usize,
 }
 
-/// The first lines of `mntr`.
+/// The values that `mntr` prints before the metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MonitorStatus {
-    /// What the server is.
+    /// The server's current role.
     pub mode: ServerRole,
-    /// E.g. `leading - broadcast`; on a member of a quorum.
+    /// The role and the ZAB phase, such as `leading - broadcast`. Only members of an ensemble report it.
     pub peer_state: Option<String>,
-    /// The server that feeds this observer, -1 none; on an observer.
+    /// The ID of the server from which this observer receives transactions, or -1 if there is none. Only
+    /// observers report it.
     pub observer_master_id: Option<i64>,
 }
 
-/// An element of a list by session or by path.
+/// An element of a flattened list, in which each session is followed by its paths or each path is followed by
+/// its sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Item<'a> {
     Session(SessionId),
     Path(&'a str),
 }
 
-/// Takes connections until it breaks.
+/// A callback that receives one connection at a time. It returns `Break` to stop the iteration.
 pub type VisitRow<'a> = &'a mut dyn FnMut(&ConnectionRow) -> ControlFlow<()>;
 
-/// Takes sessions and paths until it breaks.
+/// A callback that receives one session or path at a time. It returns `Break` to stop the iteration.
 pub type VisitItem<'a> = &'a mut dyn FnMut(Item<'_>) -> ControlFlow<()>;
 
-/// A server that tells about itself. Every method gives one piece and is called
-/// only for the commands that print it; methods may wait for the server's own
-/// threads, so commands run where waiting is allowed.
+/// Provides the server state for four-letter words and admin commands.
+///
+/// A method may block while it waits for the server's threads, so commands must run on a thread that is
+/// allowed to block.
 pub trait Source {
-    /// Are requests served at the moment?
+    /// Returns whether the server is currently serving requests.
     fn serving(&self) -> bool;
-    /// `srvr`, `stat`, `isro`.
+    /// Returns the role and the statistics, for `srvr`, `stat` and `isro`.
     fn server(&self) -> ServerStatus;
-    /// `conf`.
+    /// Returns the configuration, for `conf`.
     fn conf(&self) -> ConfStatus;
-    /// `dirs`.
+    /// Returns the sizes of the data directories, for `dirs`.
     fn dirs(&self) -> DirSizes;
-    /// `envi`: key and value, in order, beginning with `zookeeper.version`; see
+    /// Returns the keys and values of `envi` in output order, starting with `zookeeper.version`. See
     /// [`super::envi`].
     fn environment(&self) -> Vec<(&'static str, String)>;
-    /// `cons`, `stat`: the connections of the port that was asked.
+    /// Visits the connections of the client port on which the command arrived, for `cons` and `stat`. For
+    /// HTTP admin commands, this is the plaintext port.
     fn connections(&self, visit: VisitRow<'_>);
-    /// `dump`: the sessions.
+    /// Returns the sessions, for `dump`.
     fn sessions(&self) -> SessionsStatus;
-    /// `dump`: number of sessions that own ephemeral znodes.
+    /// Returns the number of sessions that own ephemeral znodes, for `dump`.
     fn ephemeral_owners(&self) -> usize;
-    /// `dump`: each owner, followed by its paths.
+    /// Visits each session that owns ephemeral znodes, followed by their paths, for `dump`.
     fn ephemerals(&self, visit: VisitItem<'_>);
-    /// `dump`: the connections of the port that was asked, by expiry.
+    /// Returns the connections of the client port on which the command arrived, grouped by expiry time, for
+    /// `dump`.
     fn connection_expiry(&self) -> ExpirySets<(SocketAddr, SessionId)>;
-    /// `wchs`.
+    /// Returns the data watch counts, for `wchs`.
     fn watch_summary(&self) -> WatchSummary;
-    /// `wchc`: each session that watches data, followed by its paths.
+    /// Visits each session that has data watches, followed by the watched paths, for `wchc`.
     fn watches_by_session(&self, visit: VisitItem<'_>);
-    /// `wchp`: each path whose data is watched, followed by its sessions.
+    /// Visits each path that has data watches, followed by the watching sessions, for `wchp`.
     fn watches_by_path(&self, visit: VisitItem<'_>);
-    /// `hash`: the logged tree digests, oldest first.
+    /// Returns the logged tree digests, oldest first, for `hash`.
     fn digests(&self) -> Vec<(Zxid, u64)>;
-    /// `mntr`: its first lines.
+    /// Returns the values that `mntr` prints before the metrics.
     fn monitor(&self) -> MonitorStatus;
-    /// `mntr`: the recorded metrics.
+    /// Returns the counters and summaries, for `mntr`.
     fn metrics(&self) -> &Metrics;
-    /// `mntr`: the gauges.
+    /// Returns the current values of the gauges, for `mntr`.
     fn gauges(&self) -> Gauges;
-    /// `srst`: forget the numbers of the server; on a leader those of its
-    /// proposals too.
+    /// Resets the server's statistics, including a leader's proposal sizes, for `srst`.
     fn reset_server_stats(&self);
-    /// `crst`: forget the numbers of the connections of the port that was asked.
+    /// Resets the statistics of the connections of the client port on which the command arrived, for `crst`.
     fn reset_connection_stats(&self);
 }

@@ -1,13 +1,9 @@
-//! A text that cannot grow past its bound.
-//!
-//! # Invariants
-//!
-//! * Past the bound nothing is added but one line that says so.
+//! A string buffer with a size limit, used to build the responses to four-letter words.
 
 use std::fmt;
 use std::ops::ControlFlow;
 
-/// An answer under construction.
+/// A response that is being built. Once a part does not fit, that part and all later ones are dropped.
 #[derive(Debug)]
 pub struct Text {
     text: String,
@@ -16,19 +12,19 @@ pub struct Text {
 }
 
 impl Text {
-    /// An empty text of at most `limit` bytes.
+    /// Creates an empty buffer that holds at most `limit` bytes.
     pub fn new(limit: usize) -> Self {
         Self { text: String::new(), limit, cut: false }
     }
 
-    /// Adds `part`, unless the text would grow past its bound; from then on
-    /// nothing is added.
+    /// Appends `part` if all of it fits. Otherwise returns `Break`, as does every later call, so that the
+    /// response has no gaps.
     pub fn put(&mut self, part: fmt::Arguments<'_>) -> ControlFlow<()> {
         if self.cut {
             return ControlFlow::Break(());
         }
         let before = self.text.len();
-        // Writing into a string cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = fmt::Write::write_fmt(&mut self.text, part);
         if self.text.len() > self.limit {
             self.text.truncate(before);
@@ -38,7 +34,7 @@ impl Text {
         ControlFlow::Continue(())
     }
 
-    /// The text, with a last line that says so when it was cut.
+    /// Returns the text. If anything was dropped, a final line says so; that line may exceed the limit.
     pub fn finish(mut self) -> String {
         if self.cut {
             let note = format!("(cut here: the answer is longer than {} bytes)\n", self.limit);

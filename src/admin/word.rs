@@ -1,26 +1,26 @@
-//! The four-letter words and who may use them (`FourLetterCommands`).
+//! The four-letter words and their whitelist, modeled on ZooKeeper's `FourLetterCommands`.
 //!
 //! # Invariants
 //!
-//! * `srvr` is always allowed: the start script depends on it.
+//! * `srvr` is always allowed, because the start script depends on it.
 
 use crate::auth::rules::WordRule;
 use crate::config::settings::FourLw;
 
 macro_rules! words {
     ($($word:ident $name:literal $bytes:literal $is:literal,)*) => {
-        /// A command that is asked for by the first four bytes of a connection.
+        /// A four-letter word: a command that a client sends as the first four bytes of a connection.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Word {
             $(#[doc = $is] $word,)*
         }
 
         impl Word {
-            /// All words.
+            /// All four-letter words.
             pub const ALL: &[Word] = &[$(Word::$word,)*];
 
-            /// The word that these first four bytes of a connection are; none
-            /// when they are the length of a frame.
+            /// Parses the first four bytes of a connection. Returns `None` if they are not a known word, in
+            /// which case they are the length of the first frame.
             pub fn parse(first: [u8; 4]) -> Option<Word> {
                 match &first {
                     $($bytes => Some(Word::$word),)*
@@ -28,7 +28,7 @@ macro_rules! words {
                 }
             }
 
-            /// The word as the whitelist spells it.
+            /// Returns the word's name as it is written in `4lw.commands.whitelist`.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Word::$word => $name,)*
@@ -38,44 +38,44 @@ macro_rules! words {
     };
 }
 
+// Columns: variant, name in the whitelist, bytes on the wire, description.
 words! {
-    Ruok "ruok" b"ruok" "Is the process alive?",
-    Isro "isro" b"isro" "Is the server read-only?",
+    Ruok "ruok" b"ruok" "Checks that the process is running.",
+    Isro "isro" b"isro" "Prints whether the server is in read-only mode.",
     Gtmk "gtmk" b"gtmk" "Prints the trace mask.",
     Stmk "stmk" b"stmk" "Sets the trace mask to the eight bytes that follow.",
-    Conf "conf" b"conf" "Configuration.",
-    Cons "cons" b"cons" "Connections in full.",
-    Crst "crst" b"crst" "Resets the numbers of the connections.",
-    Srst "srst" b"srst" "Resets the numbers of the server.",
-    Dirs "dirs" b"dirs" "Sizes of the data directories.",
-    Dump "dump" b"dump" "Sessions, ephemeral znodes, connections.",
-    Envi "envi" b"envi" "Environment of the process.",
-    Stat "stat" b"stat" "Server and connections in short.",
-    Srvr "srvr" b"srvr" "Server in short.",
-    Wchs "wchs" b"wchs" "Number of watches.",
-    Wchc "wchc" b"wchc" "Watches by session.",
-    Wchp "wchp" b"wchp" "Watches by path.",
-    Hash "hash" b"hash" "The log of tree digests.",
-    Mntr "mntr" b"mntr" "Metrics.",
-    TelnetClose "telnet close" b"\xff\xf4\xff\xfd" "What telnet sends when it closes; answers nothing.",
+    Conf "conf" b"conf" "Prints the server's configuration.",
+    Cons "cons" b"cons" "Lists the client connections with their session details.",
+    Crst "crst" b"crst" "Resets the statistics of the connections.",
+    Srst "srst" b"srst" "Resets the server's statistics.",
+    Dirs "dirs" b"dirs" "Prints the sizes of the data directories.",
+    Dump "dump" b"dump" "Lists the sessions, ephemeral znodes and connections.",
+    Envi "envi" b"envi" "Prints the environment of the process.",
+    Stat "stat" b"stat" "Prints the server's statistics and a brief list of connections.",
+    Srvr "srvr" b"srvr" "Prints the server's statistics.",
+    Wchs "wchs" b"wchs" "Prints the number of data watches.",
+    Wchc "wchc" b"wchc" "Lists the data watches by session.",
+    Wchp "wchp" b"wchp" "Lists the data watches by path.",
+    Hash "hash" b"hash" "Prints the recent tree digests.",
+    Mntr "mntr" b"mntr" "Prints the metrics.",
+    TelnetClose "telnet close" b"\xff\xf4\xff\xfd" "The bytes that telnet sends when it closes. The response is empty.",
 }
 
 impl Word {
-    /// Bytes that follow the word and belong to it.
+    /// Returns the length of the argument that follows the word, in bytes.
     pub fn argument_len(self) -> usize {
         if self == Word::Stmk { 8 } else { 0 }
     }
 
-    /// Does the word answer from the tree, the sessions or the connections, so
-    /// that the server must be serving?
+    /// Returns whether the word is available only while the server is serving requests.
     pub fn needs_serving(self) -> bool {
         !matches!(self, Word::Ruok | Word::Gtmk | Word::Stmk | Word::Envi | Word::Isro | Word::TelnetClose)
     }
 
-    /// Who may use it.
+    /// Returns the access rule for this word.
     pub const fn rule(self) -> WordRule {
         match self {
-            // The start script depends on it.
+            // The start script depends on `srvr`.
             Word::Srvr => WordRule::Everybody,
             Word::Cons | Word::Dump | Word::Stat | Word::Wchc | Word::Wchp => WordRule::ListedAndLimited,
             Word::Ruok
@@ -94,19 +94,21 @@ impl Word {
         }
     }
 
-    /// Is it limited in rate, number at once and size?
+    /// Returns whether the word is subject to the rate and concurrency limits.
     pub fn is_expensive(self) -> bool {
         self.rule() == WordRule::ListedAndLimited
     }
 }
 
-/// The words that may be used (`4lw.commands.whitelist`).
+/// The set of allowed four-letter words (`4lw.commands.whitelist`), with one bit per word.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Whitelist(u32);
 
 impl Whitelist {
-    /// What the configuration allows; `read_only_mode` is
-    /// `readonlymode.enabled`, which needs `isro`.
+    /// Builds the whitelist from the configuration.
+    ///
+    /// `srvr` is always included. `isro` is also included if `read_only_mode` (`readonlymode.enabled`) is
+    /// set, because that mode depends on it.
     pub fn new(setting: &FourLw, read_only_mode: bool) -> Self {
         let allowed = |word: &Word| {
             setting.allows(word.name())
@@ -117,17 +119,18 @@ impl Whitelist {
         Self(bits.fold(0, |bits, word| bits | 1 << word as u32))
     }
 
-    /// The words as bits, to be kept where they can change.
+    /// Returns the underlying bits, so that the whitelist can be stored in an atomic and replaced at run
+    /// time.
     pub(super) fn bits(self) -> u32 {
         self.0
     }
 
-    /// What [`Whitelist::bits`] gave.
+    /// Rebuilds a whitelist from the result of [`Whitelist::bits`].
     pub(super) fn from_bits(bits: u32) -> Self {
         Self(bits)
     }
 
-    /// May `word` be used?
+    /// Returns whether `word` is in the whitelist.
     pub fn allows(self, word: Word) -> bool {
         self.0 & (1 << word as u32) != 0
     }

@@ -1,16 +1,16 @@
-//! Metrics of ZooKeeper that this server does not have, or has and never counts, and why.
+//! Lists the ZooKeeper metrics that Oxkeeper does not export or that are always zero, with the reasons.
 //!
-//! # Invariants
-//!
-//! * Only series that describe a Java virtual machine are absent; others are there for those who ask for them.
-//! * A metric that is neither recorded by some room nor listed here fails a test.
+//! Only metrics that describe the JVM are missing. All others are exported even if they have no meaning in
+//! Oxkeeper, so that dashboards and scripts that expect them keep working. A test checks that every counter
+//! and summary is either recorded somewhere in the code or listed here.
 
-/// The reason all absent ones share.
-pub const REASON: &str = "describes the Java virtual machine, which this server does not have; \
-                          memory, CPU, open files and start are in the process_ series, and \
-                          metricsProvider.jvmAliases=true makes the usual ones of them";
+/// The reason why the metrics in [`ABSENT`] are missing. In `docs/metrics.md` it completes a sentence that
+/// starts with "Each of these".
+pub const REASON: &str = "describes the Java virtual machine, which Oxkeeper does not use. Memory, CPU time, open files and \
+     the start time are available as `process_*` metrics. Set `metricsProvider.jvmAliases=true` to \
+     export the commonly used `jvm_*` metrics with values taken from the process";
 
-/// The absent series.
+/// The ZooKeeper metrics that Oxkeeper does not export by default.
 pub const ABSENT: &[&str] = &[
     "jvm_memory_bytes_used",
     "jvm_memory_bytes_committed",
@@ -38,12 +38,12 @@ pub const ABSENT: &[&str] = &[
     "jvm_info",
 ];
 
-const WATCHES: &str = "watches of a connection go with it, nothing waits to be cleaned";
-const CACHE: &str = "replies are written straight from the tree, there is no cache of them";
-const KEPT: &str = "requests of learners never enter the local queues, so nothing is left out of them";
-const POOL: &str = "what is committed is applied by the core itself, there is no pool of workers to wait for";
+const WATCHES: &str = "Watches are removed when their connection closes, so there are no dead watchers to clean up.";
+const CACHE: &str = "Replies are encoded directly from the tree, so there is no response cache.";
+const KEPT: &str = "Requests from learners never enter the leader's local queues, so there is nothing to skip.";
+const POOL: &str = "The core loop applies committed transactions itself, so there is no worker pool to wait for.";
 
-/// Metrics that are there and stay at zero, with the reason.
+/// The metrics that are exported but always zero, each with the reason.
 pub const STILL: &[(&str, &str)] = &[
     ("add_dead_watcher_stall_time", WATCHES),
     ("dead_watchers_queued", WATCHES),
@@ -59,11 +59,11 @@ pub const STILL: &[(&str, &str)] = &[
     ("time_waiting_empty_pool_in_commit_processor_read_ms", POOL),
     (
         "read_commit_proc_issued",
-        "reads are answered where their connection lives, not in rounds; those that stood behind a write are in \
-         reads_issued_from_session_queue",
+        "Reads are answered by the connection's thread, not in rounds. Reads that had to wait for a \
+         write are counted in `reads_issued_from_session_queue`.",
     ),
-    ("socket_closing_time", "connections between members are closed without waiting for them"),
-    ("netty_queued_buffer_capacity", "frames are read into the connection's own buffer, none is queued"),
+    ("socket_closing_time", "Connections between members are closed without waiting for the close to finish."),
+    ("netty_queued_buffer_capacity", "Frames are read into the connection's own buffer, so there is no queue of buffers."),
 ];
 
 #[cfg(test)]
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    /// Code outside of this module, tests left out.
+    /// Appends the production code under `folder` to `text`, skipping the `metrics` module and tests.
     fn code(folder: &Path, text: &mut String) {
         for entry in std::fs::read_dir(folder).expect("a folder").flatten() {
             let path = entry.path();
@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn every_metric_is_recorded_somewhere_or_listed_with_its_reason() {
-        /// By a method of the table itself.
+        /// These two are recorded by `Metrics::request_served`, which is inside the `metrics` module and
+        /// therefore not searched.
         const BY_THE_TABLE: [&str; 2] = ["readlatency", "updatelatency"];
         let mut text = String::new();
         code(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut text);
@@ -103,7 +104,7 @@ mod tests {
         assert_eq!(silent, Vec::<&str>::new(), "registered, never recorded, and no reason given");
         for (name, why) in STILL {
             assert!(RECORDED.iter().any(|row| row.name == *name) && why.len() > 20, "{name}");
-            assert!(!recorded(name), "{name} is recorded, and listed as if it were not");
+            assert!(!recorded(name), "{name} is listed as always zero, but the code records it");
         }
     }
 }

@@ -1,9 +1,7 @@
-//! Decisions counted by operation and outcome: a series of our own.
+//! Counts answered requests by operation and outcome.
 //!
-//! # Invariants
-//!
-//! * The series is in the exposition only, under a name that ZooKeeper does not
-//!   use; `mntr` stays ZooKeeper's.
+//! ZooKeeper has no such metric. It is exported as `oxkeeper_decisions` in the Prometheus format, and the
+//! default provider's `mntr` output does not include it.
 
 use std::sync::Arc;
 
@@ -12,10 +10,10 @@ use super::slots::Pool;
 use crate::error::Code;
 use crate::types::decision::{Operation, Outcome};
 
-/// The name of the series.
+/// The name of the metric.
 pub const NAME: &str = "oxkeeper_decisions";
 
-/// A counter for every operation and outcome.
+/// One counter for each combination of operation and outcome.
 pub struct DecisionCounts {
     counters: Vec<Counter>,
 }
@@ -33,7 +31,7 @@ impl DecisionCounts {
         self.counters.get(operation as usize * Outcome::ALL.len() + outcome as usize)
     }
 
-    /// A request was answered with `code`.
+    /// Counts a request that was answered with `code`.
     #[inline]
     pub fn count(&self, operation: Operation, code: Code) {
         if let Some(counter) = self.counter(operation, Outcome::of(code)) {
@@ -41,12 +39,12 @@ impl DecisionCounts {
         }
     }
 
-    /// How often `operation` ended so.
+    /// Returns the number of `operation` requests that ended with `outcome`.
     pub fn get(&self, operation: Operation, outcome: Outcome) -> u64 {
         self.counter(operation, outcome).map_or(0, Counter::get)
     }
 
-    /// All counts above zero.
+    /// Returns all non-zero counts.
     pub fn all(&self) -> Vec<(Operation, Outcome, u64)> {
         let pairs = Operation::ALL.iter().flat_map(|op| Outcome::ALL.iter().map(move |out| (*op, *out)));
         pairs.map(|(op, out)| (op, out, self.get(op, out))).filter(|(_, _, n)| *n > 0).collect()

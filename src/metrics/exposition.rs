@@ -1,11 +1,12 @@
-//! The Prometheus exposition, text format 0.0.4.
+//! Formats the metrics in the Prometheus text exposition format, version 0.0.4.
 //!
 //! # Invariants
 //!
-//! * Names, types, quantiles and label names are those of ZooKeeper's
-//!   `PrometheusMetricsProvider`; the help text is the name, as there (of
-//!   `process_` series their meaning); counters carry no `_total` suffix.
-//! * A quantile of a summary that recorded nothing is NaN.
+//! * For ZooKeeper's metrics, the names, types, quantiles and label names match its
+//!   `PrometheusMetricsProvider`. In particular, counter names get no `_total` suffix.
+//! * As in ZooKeeper, the help text of these metrics is just their name. The `process_*` metrics are the
+//!   exception and have a description.
+//! * The quantiles of an empty summary are NaN.
 
 use prometheus::TextEncoder;
 use prometheus::proto::{
@@ -23,30 +24,32 @@ use super::tls;
 use super::window::Marks;
 use crate::types::text::escape_key;
 
-/// The one label of keyed metrics.
+/// The name of the only label of a keyed metric.
 const LABEL: &str = "key";
 
-/// The whole exposition as text, with quantiles since the start;
-/// [`super::window::Window`] gives those of the last minutes.
+/// Returns the metrics in the Prometheus text format, with quantiles computed over all recorded values.
+///
+/// Use [`super::window::QuantileWindow`] to get quantiles over the last few minutes.
 pub fn exposition(metrics: &Metrics, gauges: &Gauges) -> String {
     to_text(&families(metrics, gauges))
 }
 
-/// Families as text.
+/// Encodes metric families in the Prometheus text format.
 pub(super) fn to_text(families: &[MetricFamily]) -> String {
     let mut text = String::with_capacity(64 * 1024);
-    // The encoder refuses only families without a name or without samples,
-    // which are not made here; what was encoded before stands anyway.
+    // The encoder fails only on a family without a name or without samples, and this module creates neither.
+    // Even if it did fail, the text encoded up to that point would remain usable.
     let _ = TextEncoder::new().encode_utf8(families, &mut text);
     text
 }
 
-/// Everything that the exposition prints; no family is empty.
+/// Returns the metric families, with quantiles computed over all recorded values. Families without samples
+/// are omitted.
 pub fn families(metrics: &Metrics, gauges: &Gauges) -> Vec<MetricFamily> {
     families_since(metrics, gauges, &Marks::new())
 }
 
-/// The same with quantiles of what was counted since `base`.
+/// Like [`families`], but computes quantiles only over the values recorded after the checkpoint `base`.
 pub(super) fn families_since(metrics: &Metrics, gauges: &Gauges, base: &Marks) -> Vec<MetricFamily> {
     let mut all = gauge_families(gauges);
     for (name, value) in metrics.counters() {
@@ -71,12 +74,15 @@ pub(super) fn families_since(metrics: &Metrics, gauges: &Gauges, base: &Marks) -
     all.push(decision_family(metrics));
     all.extend(login_families(metrics));
     all.extend(tls_families(metrics));
+    // Oxkeeper's own counters and gauges are included only if they are non-zero, because `mntr` also prints
+    // these families and should normally look like ZooKeeper's. For a scrape, `server_facts::families` adds
+    // those that are zero.
     all.extend(metrics.own.all().into_iter().filter(|(_, _, value)| *value > 0).map(own_family));
     all.retain(|family| !family.get_metric().is_empty());
     all
 }
 
-/// Our own series, with labels `operation` and `result`.
+/// Builds `oxkeeper_decisions`, which has the labels `operation` and `result`.
 fn decision_family(metrics: &Metrics) -> MetricFamily {
     let samples = metrics.decisions.all().into_iter().map(|(operation, outcome, count)| {
         let labels = [("operation", operation.name()), ("result", outcome.name())];
@@ -87,7 +93,7 @@ fn decision_family(metrics: &Metrics) -> MetricFamily {
     family(decisions::NAME, MetricType::COUNTER, samples.collect())
 }
 
-/// Our own series of logins: by mechanism, by reason of refusal, by key, and a few numbers.
+/// Builds the families of Oxkeeper's authentication metrics.
 fn login_families(metrics: &Metrics) -> Vec<MetricFamily> {
     let labelled = |name: &str, key: &str, counts: Vec<(&str, u64)>| {
         let samples = counts.into_iter().map(|(value, count)| {
@@ -117,7 +123,7 @@ fn login_families(metrics: &Metrics) -> Vec<MetricFamily> {
     ]
 }
 
-/// One of our own series.
+/// Builds the family for one counter or gauge from the `oxkeeper` module.
 pub(super) fn own_family((name, kind, value): (&'static str, Kind, u64)) -> MetricFamily {
     let value = value as f64;
     match kind {
@@ -126,14 +132,14 @@ pub(super) fn own_family((name, kind, value): (&'static str, Kind, u64)) -> Metr
     }
 }
 
-/// A counter with one label.
+/// Builds a counter sample with the single label `name`.
 pub(super) fn labelled_count(name: &str, value: &str, count: u64) -> Metric {
     let mut sample = Metric::from_label(vec![label(name, value)]);
     sample.set_counter(counted(count as f64));
     sample
 }
 
-/// Our own series of TLS; none where nothing happened.
+/// Builds the families of Oxkeeper's TLS metrics. Counters that are zero have no sample.
 fn tls_families(metrics: &Metrics) -> Vec<MetricFamily> {
     let refused = metrics.tls.all_refused().into_iter();
     let refused = refused.map(|(reason, count)| labelled_count("reason", reason.code(), count));
@@ -167,6 +173,8 @@ fn gauge_families(gauges: &Gauges) -> Vec<MetricFamily> {
     all
 }
 
+/// Builds a metric family. The help text is the metric's description if it is a `process_*` metric or is
+/// listed in `OWN`, and its name otherwise.
 pub(super) fn family(name: &str, kind: MetricType, samples: Vec<Metric>) -> MetricFamily {
     let mut family = MetricFamily::default();
     family.set_name(name.to_owned());
@@ -209,6 +217,8 @@ pub(super) fn gauge(value: f64, key: Option<&str>) -> Metric {
     sample
 }
 
+/// Builds a summary sample. The quantiles cover the values recorded after `past`, while the count and the sum
+/// always cover all values.
 fn summary(summary: &Summary, key: Option<&str>, past: Option<&Past>) -> Metric {
     let reading = summary.read();
     let quantiles: &[f64] = match summary.detail() {
@@ -280,8 +290,8 @@ mod tests {
         assert!(!text.contains("TYPE ack_latency"));
     }
 
-    /// Series names with labels, and type lines, of an exposition; without
-    /// those of the Java machine.
+    /// Extracts the series names with their labels and the `# TYPE` lines from Prometheus output, and sorts
+    /// them. Metrics that describe the JVM are skipped.
     fn series(text: &str) -> Vec<String> {
         let of_machine = |l: &str| l.contains("jvm_") && !l.contains("jvm_pause_time_ms");
         let lines = text.lines().filter(|l| !l.starts_with("# HELP") && !of_machine(l));
@@ -301,7 +311,7 @@ mod tests {
         metrics.write_per_namespace.record("ns", 7);
         let gauges = Gauges { process: Some(ProcessGauges::default()), ..Gauges::default() };
         let java = include_str!("../../tests/data/prometheus/metrics.txt");
-        // Java names keyed families even before their first key.
+        // ZooKeeper prints the `# TYPE` line of a keyed metric even if it has no keys yet. Oxkeeper omits it.
         let keyed = ["ack_latency", "learner_handler_qp_size", "learner_handler_qp_time_ms"];
         let quota = ["exceeded_error", "count_limit", "bytes_limit", "count_usage", "bytes_usage"];
         let empty = |line: &str| {

@@ -1,27 +1,24 @@
-//! Gauges: numbers that are read when somebody asks for them.
+//! ZooKeeper's gauges: values that are read from the server's state when the metrics are requested.
 //!
-//! The server fills a [`Gauges`] in; names and meanings stand in one table.
-//!
-//! # Invariants
-//!
-//! * A gauge that a role does not have is `None` and is not printed.
+//! One table defines the fields of [`Gauges`] together with their descriptions. The server fills in a new
+//! `Gauges` for each request. A gauge that does not apply to the server's current role is `None` and is not
+//! printed.
 
 use super::stats::ServerStats;
 use super::table::{Kind, Row};
 use crate::types::process::ProcessFigures;
 
-/// A number as it is printed: whole numbers without a point, others as a
-/// Java double.
+/// A metric value. The variant determines the format in `mntr`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Value {
-    /// A whole number.
+    /// An integer, printed without a decimal point.
     Int(i64),
-    /// A fraction.
+    /// A floating-point number, printed like a Java `double`.
     Double(f64),
 }
 
 impl Value {
-    /// The number as a double.
+    /// Converts the value to an `f64`.
     pub fn as_f64(self) -> f64 {
         match self {
             Self::Int(value) => value as f64,
@@ -42,7 +39,7 @@ impl From<f64> for Value {
     }
 }
 
-/// Values by key (top-level path).
+/// The values of a gauge for each top-level znode, as pairs of name and value.
 pub type GaugeSet = Vec<(String, i64)>;
 
 macro_rules! gauges {
@@ -52,26 +49,25 @@ macro_rules! gauges {
         sets { $($set:ident: $set_is:literal,)* }
         process { $($process:ident: $process_is:literal,)* }
     ) => {
-        /// The gauges of a server at one moment, named as in ZooKeeper.
+        /// The values of all gauges at one moment. The fields have the same names as ZooKeeper's metrics.
         #[derive(Debug, Clone, Default, PartialEq)]
         pub struct Gauges {
             $(#[doc = $is] pub $name: $type,)*
             $(#[doc = $role_is] pub $role: Option<i64>,)*
             $(#[doc = $set_is] pub $set: GaugeSet,)*
-            /// Figures of the process, where they are exported
-            /// (`metricsProvider.exportJvmInfo`).
+            /// The `process_*` metrics, or `None` if `metricsProvider.exportJvmInfo` is off.
             pub process: Option<ProcessGauges>,
         }
 
-        /// Figures of the process; in the exposition only.
+        /// The `process_*` metrics, which only the Prometheus provider exports.
         #[derive(Debug, Clone, Copy, Default, PartialEq)]
         pub struct ProcessGauges {
-            /// Process CPU seconds.
+            /// Total CPU time used by the process, in seconds.
             pub process_cpu_seconds_total: f64,
             $(#[doc = $process_is] pub $process: f64,)*
         }
 
-        /// Every gauge.
+        /// The name, kind and description of every gauge.
         pub const GAUGES: &[Row] = &[
             $(Row { name: stringify!($name), kind: Kind::Gauge, meaning: $is },)*
             $(Row { name: stringify!($role), kind: Kind::Gauge, meaning: $role_is },)*
@@ -79,13 +75,13 @@ macro_rules! gauges {
             Row {
                 name: "process_cpu_seconds_total",
                 kind: Kind::Counter,
-                meaning: "Process CPU seconds.",
+                meaning: "Total CPU time used by the process, in seconds.",
             },
             $(Row { name: stringify!($process), kind: Kind::Gauge, meaning: $process_is },)*
         ];
 
         impl Gauges {
-            /// The gauges this role has, in the table's order.
+            /// Returns the gauges that apply to the current role, in the order of the table.
             pub fn values(&self) -> Vec<(&'static str, Value)> {
                 let always = vec![$((stringify!($name), Some(Value::from(self.$name))),)*];
                 let by_role = vec![$((stringify!($role), self.$role.map(Value::from)),)*];
@@ -93,14 +89,14 @@ macro_rules! gauges {
                 all.filter_map(|(name, value)| Some((name, value?))).collect()
             }
 
-            /// The keyed gauges.
+            /// Returns the gauges that have one value per key.
             pub fn sets(&self) -> Vec<(&'static str, &GaugeSet)> {
                 vec![$((stringify!($set), &self.$set),)*]
             }
         }
 
         impl ProcessGauges {
-            /// The gauges, without the CPU counter.
+            /// Returns all values except the CPU time, which is exported as a counter.
             pub fn values(&self) -> Vec<(&'static str, f64)> {
                 vec![$((stringify!($process), self.$process),)*]
             }
@@ -110,61 +106,64 @@ macro_rules! gauges {
 
 gauges! {
     always {
-        ephemerals_count: i64 = "Ephemeral nodes.",
-        num_alive_connections: i64 = "Open client connections.",
-        avg_latency: f64 = "Mean request latency ms.",
-        outstanding_requests: i64 = "Requests in process.",
-        znode_count: i64 = "Node map size, root counted twice.",
-        global_sessions: i64 = "Committed sessions.",
-        non_mtls_remote_conn_count: i64 = "Plain remote connections so far, where clients may use TLS.",
-        last_client_response_size: i64 = "Last reply bytes.",
-        packets_sent: i64 = "Client packets sent.",
-        packets_received: i64 = "Client packets received.",
-        max_client_response_size: i64 = "Max reply bytes.",
-        connection_drop_probability: f64 = "Connection throttle drop chance.",
-        watch_count: i64 = "Data plus child watches.",
-        auth_failed_count: i64 = "Failed client TLS handshakes, as unsuccessful_handshake.",
-        min_latency: i64 = "Min request latency ms.",
-        max_file_descriptor_count: i64 = "Fd limit, -1 if unknown.",
-        approximate_data_size: i64 = "Path plus data bytes.",
-        open_file_descriptor_count: i64 = "Open fds, -1 if unknown.",
-        local_sessions: i64 = "Local sessions.",
-        uptime: i64 = "Milliseconds since the start.",
-        max_latency: i64 = "Max request latency ms.",
-        outstanding_tls_handshake: i64 = "TLS handshakes in progress.",
-        min_client_response_size: i64 = "Min reply bytes.",
-        non_mtls_local_conn_count: i64 = "Plain loopback connections so far, where clients may use TLS.",
+        ephemerals_count: i64 = "Number of ephemeral znodes.",
+        num_alive_connections: i64 = "Number of open client connections.",
+        avg_latency: f64 = "Mean request latency, in milliseconds.",
+        outstanding_requests: i64 = "Number of client requests that have been received but not yet answered.",
+        znode_count: i64 = "Number of znodes. As in ZooKeeper, the root is counted twice.",
+        global_sessions: i64 = "Number of global sessions in the ensemble.",
+        non_mtls_remote_conn_count: i64 = "Total number of plaintext connections from remote addresses, counted only if client TLS is \
+             configured.",
+        last_client_response_size: i64 = "Size of the most recent reply to a client, in bytes, or -1 if there has been none.",
+        packets_sent: i64 = "Number of packets sent to clients.",
+        packets_received: i64 = "Number of packets received from clients.",
+        max_client_response_size: i64 = "Size of the largest reply to a client, in bytes, or -1 if there has been none.",
+        connection_drop_probability: f64 = "Probability, from 0 to 1, that the connection throttle rejects a new connection.",
+        watch_count: i64 = "Number of data watches and child watches on this server.",
+        auth_failed_count: i64 = "Number of failed TLS handshakes with clients. It counts the same events as \
+             `unsuccessful_handshake`.",
+        min_latency: i64 = "Minimum request latency, in milliseconds.",
+        max_file_descriptor_count: i64 = "Maximum number of file descriptors that the process may open, or -1 if it is unknown.",
+        approximate_data_size: i64 = "Total size of the paths and data of all znodes, in bytes.",
+        open_file_descriptor_count: i64 = "Number of open file descriptors, or -1 if it is unknown.",
+        local_sessions: i64 = "Number of local sessions on this server.",
+        uptime: i64 = "Time since the server started, in milliseconds.",
+        max_latency: i64 = "Maximum request latency, in milliseconds.",
+        outstanding_tls_handshake: i64 = "Number of TLS handshakes in progress.",
+        min_client_response_size: i64 = "Size of the smallest reply to a client, in bytes, or -1 if there has been none.",
+        non_mtls_local_conn_count: i64 = "Total number of plaintext connections from loopback addresses, counted only if client TLS \
+             is configured.",
     }
     by_role {
-        quorum_size: "Voting members.",
-        synced_observers: "Observers in step with this server.",
-        learners: "Connected learners.",
-        synced_followers: "Followers in step with this leader.",
-        synced_non_voting_followers: "Followers in step that do not vote.",
-        pending_syncs: "Sync requests of learners that wait for a commit.",
-        leader_uptime: "Milliseconds since leading started.",
-        last_proposal_size: "Bytes of the last proposal, -1 before the first.",
-        max_proposal_size: "Bytes of the largest proposal, -1 before the first.",
-        min_proposal_size: "Bytes of the smallest proposal, -1 before the first.",
+        quorum_size: "Number of voting members in the ensemble.",
+        synced_observers: "Number of observers that are connected to this server and in sync with it.",
+        learners: "Number of followers and observers that are connected to this leader.",
+        synced_followers: "Number of followers that are in sync with this leader.",
+        synced_non_voting_followers: "Number of non-voting followers that are in sync with this leader.",
+        pending_syncs: "Number of sync requests from learners that are waiting for a commit.",
+        leader_uptime: "Time since this server became the leader, in milliseconds.",
+        last_proposal_size: "Size of the most recent proposal, in bytes, or -1 if there has been none.",
+        max_proposal_size: "Size of the largest proposal, in bytes, or -1 if there has been none.",
+        min_proposal_size: "Size of the smallest proposal, in bytes, or -1 if there has been none.",
     }
     sets {
-        quota_count_limit_per_namespace: "Node count limit, by top-level path.",
-        quota_bytes_limit_per_namespace: "Byte limit, by top-level path.",
-        quota_count_usage_per_namespace: "Nodes used, by top-level path.",
-        quota_bytes_usage_per_namespace: "Bytes used, by top-level path.",
+        quota_count_limit_per_namespace: "Quota limit on the number of znodes, by top-level znode.",
+        quota_bytes_limit_per_namespace: "Quota limit on the data size, in bytes, by top-level znode.",
+        quota_count_usage_per_namespace: "Number of znodes that count toward a quota, by top-level znode.",
+        quota_bytes_usage_per_namespace: "Size of the data that counts toward a quota, in bytes, by top-level znode.",
     }
     process {
-        process_start_time_seconds: "Start of the process, seconds since 1970.",
-        process_open_fds: "Open file descriptors.",
-        process_max_fds: "File descriptor limit.",
-        process_virtual_memory_bytes: "Virtual memory, bytes.",
-        process_resident_memory_bytes: "Resident memory, bytes.",
+        process_start_time_seconds: "Start time of the process, in seconds since the Unix epoch.",
+        process_open_fds: "Number of open file descriptors.",
+        process_max_fds: "Maximum number of file descriptors that the process may open.",
+        process_virtual_memory_bytes: "Virtual memory size of the process, in bytes.",
+        process_resident_memory_bytes: "Resident memory size of the process, in bytes.",
     }
 }
 
 impl Gauges {
-    /// Gauges with everything that `stats` knows; the rest is zero, and is the
-    /// server's to fill in.
+    /// Creates the gauges that can be derived from `stats`. The caller must fill in the others, which start
+    /// at zero.
     pub fn of(stats: &ServerStats) -> Self {
         let latency = stats.request_latency.read();
         let replies = stats.client_responses.read();
@@ -187,8 +186,8 @@ impl Gauges {
 }
 
 impl From<&ProcessFigures> for ProcessGauges {
-    /// Unknown figures read -1, as an unknown number of descriptors does in
-    /// ZooKeeper.
+    /// Unknown values become -1, which is what ZooKeeper reports for an unknown file descriptor count. An
+    /// unknown CPU time becomes 0.
     fn from(figures: &ProcessFigures) -> Self {
         let number = |n: Option<u64>| n.map_or(-1.0, |n| n as f64);
         Self {
@@ -203,8 +202,8 @@ impl From<&ProcessFigures> for ProcessGauges {
 }
 
 impl Gauges {
-    /// Sets the gauges that come from the process; its own series only where
-    /// they are `exported` (`metricsProvider.exportJvmInfo`).
+    /// Sets the file descriptor gauges. Also sets the `process_*` metrics if `exported`
+    /// (`metricsProvider.exportJvmInfo`) is true.
     pub fn set_process(&mut self, figures: &ProcessFigures, exported: bool) {
         let number = |n: Option<u64>| n.and_then(|n| i64::try_from(n).ok()).unwrap_or(-1);
         self.open_file_descriptor_count = number(figures.open_fds);

@@ -1,54 +1,55 @@
-//! A fixed log-linear histogram: the percentiles of a summary.
+//! A fixed-size log-linear histogram, from which summaries compute their quantiles.
 //!
-//! ZooKeeper keeps a random sample of 4096 values; here every value counts, in
-//! buckets that are exact below 32 and at most 1/16 wide above. No allocation,
-//! no randomness, no lock at a sample.
+//! Each value below 32 has a bucket of its own. Above that, each power of two is divided into 16 equal
+//! buckets, so a bucket is never wider than 1/16 of the values in it. ZooKeeper keeps a random sample of 4096
+//! values instead. The histogram counts every value, and recording one needs no allocation, no random number
+//! and no lock.
 //!
 //! # Invariants
 //!
-//! * Buckets are contiguous and ordered: a larger value never falls into a
-//!   lower bucket.
-//! * Values below 0 count as 0, values past the last bucket count there.
+//! * The buckets are contiguous and ordered: a larger value never falls into a lower bucket.
+//! * Negative values are counted as 0, and values beyond the range are counted in the last bucket.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use crate::limits::METRIC_HISTOGRAM_MAX_BITS;
 
-/// log2 of the buckets per power of two.
+/// Base-2 logarithm of the number of buckets per power of two.
 const SUB_BITS: u32 = 4;
-/// Values below this have a bucket each.
+/// Each value below this limit has a bucket of its own.
 const EXACT: u64 = 2 << SUB_BITS;
-/// Number of buckets.
+/// Total number of buckets.
 const BUCKETS: usize =
     (EXACT as usize) + ((METRIC_HISTOGRAM_MAX_BITS - SUB_BITS - 1) as usize) * (1 << SUB_BITS);
 
-/// The bucket of `value`.
+/// Returns the index of the bucket that contains `value`.
 #[inline]
 fn bucket(value: i64) -> usize {
     let value = u64::try_from(value).unwrap_or(0);
     if value < EXACT {
         return value as usize;
     }
+    // The highest set bit selects the power of two, and the next `SUB_BITS` bits select the bucket within it.
     let exponent = 63 - value.leading_zeros();
     let sub = (value >> (exponent - SUB_BITS)) as usize & ((1 << SUB_BITS) - 1);
     let index = EXACT as usize + ((exponent - SUB_BITS - 1) as usize) * (1 << SUB_BITS) + sub;
     index.min(BUCKETS - 1)
 }
 
-/// The value that stands for a bucket: its middle.
+/// Returns the midpoint of a bucket, which represents all values in that bucket.
 fn representative(bucket: usize) -> u64 {
     let exact = EXACT as usize;
     if bucket < exact {
         return bucket as u64;
     }
     let (power, sub) = ((bucket - exact) >> SUB_BITS, (bucket - exact) & 15);
-    let width = 2u64 << power; // the lowest power above EXACT has buckets of 2
+    let width = 2u64 << power; // The buckets from 32 to 63 are 2 wide.
     let low = (16 + sub as u64) << (power + 1);
     low + (width - 1) / 2
 }
 
-/// The buckets of one thread.
+/// The bucket counts that one thread has recorded for one summary.
 pub(super) struct Histogram {
     counts: Box<[AtomicU64]>,
 }
@@ -60,12 +61,14 @@ impl Default for Histogram {
 }
 
 impl Histogram {
-    /// Counts `value` so many times; `owned` when no other thread writes here.
+    /// Records `times` occurrences of `value`. `owned` must be true only if no other thread writes to this
+    /// histogram.
     #[inline]
     pub(super) fn observe(&self, value: i64, times: u64, owned: bool) {
         let Some(count) = self.counts.get(bucket(value)) else {
             return;
         };
+        // With a single writer, a plain load and store is enough and avoids an atomic read-modify-write.
         if owned {
             count.store(count.load(Relaxed) + times, Relaxed);
         } else {
@@ -73,7 +76,7 @@ impl Histogram {
         }
     }
 
-    /// Forgets all values.
+    /// Resets all buckets to zero.
     pub(super) fn clear(&self) {
         for count in &self.counts {
             count.store(0, Relaxed);
@@ -81,16 +84,16 @@ impl Histogram {
     }
 }
 
-/// Merged buckets of all threads, for reading.
+/// The sum of the histograms of all threads, from which quantiles are computed.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Counts {
     counts: Vec<u64>,
-    /// Number of values.
+    /// Total number of values in all buckets.
     pub(super) total: u64,
 }
 
 impl Counts {
-    /// Adds the buckets of one thread.
+    /// Adds the counts of one thread's histogram.
     pub(super) fn add(&mut self, histogram: &Histogram) {
         self.counts.resize(BUCKETS, 0);
         for (sum, count) in self.counts.iter_mut().zip(&histogram.counts) {
@@ -100,14 +103,14 @@ impl Counts {
         }
     }
 
-    /// What was counted, to be taken away later.
+    /// Returns a compact copy of the current counts, which can later be passed to `subtract`.
     pub(super) fn past(&self) -> Past {
         let counted = self.counts.iter().enumerate().filter(|(_, count)| **count > 0);
-        // There are fewer than 2^16 buckets.
+        // The cast cannot truncate, because there are fewer than 2^16 buckets.
         Past(counted.map(|(bucket, count)| (bucket as u16, *count)).collect())
     }
 
-    /// Leaves what was counted since `past`.
+    /// Subtracts an earlier checkpoint, which leaves only the values that were recorded after it.
     pub(super) fn take_away(&mut self, past: &Past) {
         for (bucket, before) in &past.0 {
             if let Some(count) = self.counts.get_mut(usize::from(*bucket)) {
@@ -118,8 +121,8 @@ impl Counts {
         }
     }
 
-    /// How many values were at most as large as each of the ascending `bounds`. A value counts with the
-    /// middle of its bucket.
+    /// Returns, for each of the ascending `bounds`, the number of values that are less than or equal to it.
+    /// Each value is approximated by the midpoint of its bucket.
     pub(super) fn at_most(&self, bounds: &[u64]) -> Vec<u64> {
         let mut buckets = self.counts.iter().enumerate().peekable();
         let mut seen = 0;
@@ -132,9 +135,11 @@ impl Counts {
         bounds.iter().map(|bound| upto(*bound)).collect()
     }
 
-    /// The quantile `q` (0..1) as `UniformSnapshot.getValue` gives it: linear
-    /// between neighbours at position `q * (n + 1)`; 0 when empty. Bucket
-    /// middles are held within `min` and `max`.
+    /// Returns the quantile `q` (from 0 to 1), or 0 if the histogram is empty.
+    ///
+    /// Like `UniformSnapshot.getValue`, which ZooKeeper uses, this interpolates linearly between the two
+    /// values around rank `q * (n + 1)`. Bucket midpoints are clamped to `min` and `max`, the exact extremes
+    /// of the recorded values.
     pub(super) fn quantile(&self, q: f64, min: i64, max: i64) -> f64 {
         if self.total == 0 {
             return 0.0;
@@ -152,7 +157,7 @@ impl Counts {
         }
     }
 
-    /// The `rank`-th smallest value, from 1.
+    /// Returns the value with the given rank, where rank 1 is the smallest value.
     fn at_rank(&self, rank: u64, min: i64, max: i64) -> i64 {
         let mut seen = 0;
         let mut found = BUCKETS - 1;
@@ -168,7 +173,7 @@ impl Counts {
     }
 }
 
-/// Buckets that had counted something at one moment, and how much.
+/// The index and the count of each non-empty bucket at one moment.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Past(Vec<(u16, u64)>);
 

@@ -1,9 +1,8 @@
-//! The last hour in points, for the charts of the console.
+//! Keeps samples of the last hour for the console's charts.
 //!
-//! # Invariants
-//!
-//! * At most [`HISTORY_POINTS`] + 1 totals are kept. A point is the difference of two of them, so that a reset in
-//!   between makes one point zero and no other wrong.
+//! The history stores cumulative totals, at most [`HISTORY_POINTS`] + 1 of them. Each point of a chart is the
+//! difference between two consecutive totals. If the statistics are reset, the point that spans the reset is
+//! too low (usually zero), and all other points remain correct.
 
 use std::collections::VecDeque;
 
@@ -14,7 +13,7 @@ use super::table::Metrics;
 use crate::limits::HISTORY_POINTS;
 use crate::types::Instant;
 
-/// What had been counted at one moment.
+/// The cumulative values of the charted metrics at one moment.
 #[derive(Debug, Clone, Copy, Default)]
 struct Totals {
     at: Instant,
@@ -23,7 +22,7 @@ struct Totals {
     fsync: Times,
 }
 
-/// Milliseconds, and how many things took them.
+/// The total duration in milliseconds and the number of a series of timed events.
 #[derive(Debug, Clone, Copy, Default)]
 struct Times {
     ms: i64,
@@ -36,32 +35,32 @@ impl Times {
         Times { ms: read.sum, count: read.count }
     }
 
-    /// The mean since `before`, ms.
+    /// Returns the mean duration of the events since `before` in milliseconds, or 0 if there were none.
     fn mean(self, before: Times) -> f64 {
         let count = self.count.saturating_sub(before.count);
         if count == 0 { 0.0 } else { (self.ms - before.ms).max(0) as f64 / count as f64 }
     }
 }
 
-/// What happened between two moments.
+/// The activity in the interval between two consecutive samples.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Point {
-    /// The later of the two.
+    /// The end of the interval.
     pub at: Instant,
-    /// Requests a second.
+    /// Number of requests per second.
     pub requests: f64,
-    /// Mean time of an answer, ms.
+    /// Mean request latency, in milliseconds.
     pub latency_ms: f64,
-    /// Mean time of a sync of the log, ms.
+    /// Mean duration of a transaction log sync, in milliseconds.
     pub fsync_ms: f64,
 }
 
-/// The totals of the last hour.
+/// The samples of the last hour, oldest first.
 #[derive(Debug, Default)]
 pub struct History(Mutex<VecDeque<Totals>>);
 
 impl History {
-    /// Notes what has been counted up to now.
+    /// Takes a sample of the current totals, and drops the oldest sample if the history is full.
     pub fn note(&self, metrics: &Metrics, now: Instant) {
         let totals = Totals {
             at: now,
@@ -76,7 +75,7 @@ impl History {
         }
     }
 
-    /// The points, the oldest first.
+    /// Returns the points of the charts, oldest first.
     pub fn points(&self) -> Vec<Point> {
         let all = self.0.lock();
         let pairs = all.iter().zip(all.iter().skip(1));

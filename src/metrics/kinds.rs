@@ -1,11 +1,11 @@
-//! Counter and summary: the two kinds of number that code records.
+//! Counters and summaries, the two kinds of metric that the server records.
 //!
 //! # Invariants
 //!
-//! * Recording never blocks, never allocates after a thread's first sample and
-//!   never fails; a sum that overflows wraps, as in ZooKeeper.
-//! * Times are recorded in whole milliseconds, rounded down, as ZooKeeper's
-//!   differences of millisecond clocks.
+//! * Recording never blocks and never fails, and it allocates only for a thread's first sample. A sum wraps
+//!   around on overflow, as in ZooKeeper.
+//! * Durations are rounded down to whole milliseconds, to match ZooKeeper, which subtracts readings of a
+//!   millisecond clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,24 +14,24 @@ use super::histogram::{Counts, Past};
 use super::slots::Pool;
 use crate::types::java;
 
-/// A number that only grows (`SimpleCounter`).
+/// A monotonically increasing count, like ZooKeeper's `SimpleCounter`.
 pub struct Counter {
     pool: Arc<Pool>,
     cell: usize,
 }
 
 impl Counter {
-    /// Takes one cell of `pool`.
+    /// Creates a counter that uses the next free cell of `pool`.
     pub(super) fn in_pool(pool: &Arc<Pool>) -> Self {
         Self { cell: pool.take_cells(1), pool: Arc::clone(pool) }
     }
 
-    /// A counter with cells of its own, for keyed sets.
+    /// Creates a counter with a pool of its own. Keyed sets use this because they create counters on demand.
     pub(super) fn alone() -> Self {
         Self::in_pool(&Arc::new(Pool::new(1, 0)))
     }
 
-    /// Counts `n` more.
+    /// Increments the counter by `n`.
     #[inline]
     pub fn add(&self, n: u64) {
         if let Some(writer) = self.pool.writer() {
@@ -39,57 +39,64 @@ impl Counter {
         }
     }
 
-    /// Counts one more.
+    /// Increments the counter by one.
     #[inline]
     pub fn inc(&self) {
         self.add(1);
     }
 
-    /// What was counted since the start or the last `srst`.
+    /// Returns the count since the server started or since the last reset by `srst`.
     pub fn get(&self) -> u64 {
         self.pool.sum(self.cell)
     }
 
+    /// Resets the counter's whole pool. Use this only for a counter that was created by `with_own_pool`.
     pub(super) fn reset_alone(&self) {
         self.pool.reset();
     }
 }
 
-/// How much a summary tells (`MetricsContext.DetailLevel`).
+/// Selects which statistics a summary exports, like ZooKeeper's `MetricsContext.DetailLevel`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
-    /// Mean, extremes, count, sum; in Prometheus the median too.
+    /// The mean, minimum, maximum, count and sum. The Prometheus provider also exports the median.
     Basic,
-    /// Percentiles too.
+    /// The basic statistics and percentiles.
     Advanced,
 }
 
-/// A distribution of values (`AvgMinMaxCounter`, `AvgMinMaxPercentileCounter`).
+/// A distribution of values, like ZooKeeper's `AvgMinMaxCounter` and `AvgMinMaxPercentileCounter`.
 pub struct Summary {
     pool: Arc<Pool>,
+    /// The index of the first of the summary's consecutive cells in the pool.
     first: usize,
+    /// The index of the summary's histogram in the pool, if it computes quantiles.
     histogram: Option<usize>,
     detail: Detail,
 }
 
+// The offsets of a summary's cells, relative to its first cell.
 const COUNT: usize = 0;
 const SUM: usize = 1;
 const MIN: usize = 2;
 const MAX: usize = 3;
 pub(super) const SUMMARY_CELLS: usize = 4;
 
-/// Maps signed values to unsigned ones in the same order.
+/// Maps an `i64` to a `u64` while preserving the order, so that a cell can hold the maximum of signed values.
+/// `i64::MIN` maps to 0, the value of an empty cell.
 #[inline]
 fn ordered(value: i64) -> u64 {
     (value as u64) ^ (1 << 63)
 }
 
+/// The inverse of `to_ordered_bits`.
 fn unordered(value: u64) -> i64 {
     (value ^ (1 << 63)) as i64
 }
 
 impl Summary {
-    /// Takes the cells of a summary in `pool`, and a histogram if `quantiles`.
+    /// Creates a summary that uses the next free cells of `pool`. If `quantiles` is true, it also reserves a
+    /// histogram.
     pub(super) fn in_pool(pool: &Arc<Pool>, detail: Detail, quantiles: bool) -> Self {
         Self {
             first: pool.take_cells(SUMMARY_CELLS),
@@ -99,19 +106,20 @@ impl Summary {
         }
     }
 
-    /// A summary with cells of its own, for keyed sets.
+    /// Creates a summary with a pool of its own. Keyed sets use this because they create summaries on demand.
     pub(super) fn alone(detail: Detail, quantiles: bool) -> Self {
         let pool = Arc::new(Pool::new(SUMMARY_CELLS, usize::from(quantiles)));
         Self::in_pool(&pool, detail, quantiles)
     }
 
-    /// Records `value`, in the metric's own unit.
+    /// Records `value`, which must be in the unit that the metric exports.
     #[inline]
     pub fn record(&self, value: i64) {
         self.record_many(value, 1);
     }
 
-    /// Records `value` for each of `times` things that it holds for: one batch, one look at the clock.
+    /// Records `times` occurrences of `value`. This lets a caller time a batch once and record the result for
+    /// each of its items.
     #[inline]
     pub fn record_many(&self, value: i64, times: usize) {
         let Some(writer) = self.pool.writer().filter(|_| times > 0) else {
@@ -120,6 +128,8 @@ impl Summary {
         let times = times as u64;
         writer.add(self.first + COUNT, times);
         writer.add(self.first + SUM, (value as u64).wrapping_mul(times));
+        // Cells can only be raised, and an empty cell is 0. The minimum is therefore stored with its bits
+        // inverted, which turns the smallest value into the largest.
         writer.raise(self.first + MIN, !ordered(value));
         writer.raise(self.first + MAX, ordered(value));
         if let Some(histogram) = self.histogram {
@@ -127,26 +137,27 @@ impl Summary {
         }
     }
 
-    /// Records how long a batch of `things` took, for each its share in whole milliseconds.
+    /// Divides the duration of a batch evenly among its items, and records that share once per item in whole
+    /// milliseconds. `things` is the number of items.
     #[inline]
     pub fn record_share(&self, took: Duration, things: usize) {
         let share = took.as_nanos() / things.max(1) as u128 / 1_000_000;
         self.record_many(i64::try_from(share).unwrap_or(i64::MAX), things);
     }
 
-    /// Records a duration of `nanos` nanoseconds, as whole milliseconds.
+    /// Records a duration given in nanoseconds, rounded down to whole milliseconds.
     #[inline]
     pub fn record_ns(&self, nanos: u64) {
         self.record_ms(nanos / 1_000_000);
     }
 
-    /// Records a duration of `nanos` nanoseconds for each of `times` things, as whole milliseconds.
+    /// Records `times` occurrences of a duration given in nanoseconds, rounded down to whole milliseconds.
     #[inline]
     pub fn record_ns_many(&self, nanos: u64, times: usize) {
         self.record_many(i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX), times);
     }
 
-    /// Records `millis` milliseconds.
+    /// Records a duration given in milliseconds.
     #[inline]
     pub fn record_ms(&self, millis: u64) {
         self.record(i64::try_from(millis).unwrap_or(i64::MAX));
@@ -158,12 +169,13 @@ impl Summary {
         self.record(i64::try_from(len).unwrap_or(i64::MAX));
     }
 
-    /// How much this summary tells.
+    /// Returns which statistics the summary exports.
     pub fn detail(&self) -> Detail {
         self.detail
     }
 
-    /// What was recorded since the start or the last `srst`.
+    /// Returns the statistics of the values recorded since the server started or since the last reset by
+    /// `srst`.
     pub fn read(&self) -> Reading {
         let count = self.pool.sum(self.first + COUNT);
         let (min, max) = if count == 0 {
@@ -178,12 +190,15 @@ impl Summary {
         Reading { count, sum: self.pool.sum(self.first + SUM) as i64, min, max, counts }
     }
 
+    /// Resets the summary's whole pool. Use this only for a summary that was created by `with_own_pool`.
     pub(super) fn reset_alone(&self) {
         self.pool.reset();
     }
 }
 
-/// Values on their way into a summary: equal ones that come one behind another are recorded at once.
+/// Buffers a run of equal values, so that a summary is updated once per run instead of once per value.
+///
+/// Call [`RunLengthRecorder::finish`] to record the last run.
 #[derive(Debug, Default)]
 pub struct Run {
     value: i64,
@@ -191,7 +206,8 @@ pub struct Run {
 }
 
 impl Run {
-    /// The next value.
+    /// Adds `value` to the current run. If it differs from the previous value, that run is recorded in
+    /// `summary` first.
     #[inline]
     pub fn record(&mut self, summary: &Summary, value: i64) {
         if self.value != value {
@@ -201,44 +217,44 @@ impl Run {
         self.times += 1;
     }
 
-    /// Records what is still under way.
+    /// Records the buffered run in `summary`.
     #[inline]
     pub fn finish(&mut self, summary: &Summary) {
         summary.record_many(self.value, std::mem::take(&mut self.times));
     }
 }
 
-/// What a summary has recorded, read at one moment.
+/// The statistics of a summary at one moment.
 #[derive(Debug, Clone)]
 pub struct Reading {
-    /// Number of values.
+    /// Number of recorded values.
     pub count: u64,
     pub sum: i64,
-    /// The smallest; 0 when there was none, as in ZooKeeper.
+    /// The smallest value. As in ZooKeeper, it is 0 if the summary is empty.
     pub min: i64,
-    /// The largest; 0 when there was none.
+    /// The largest value, or 0 if the summary is empty.
     pub max: i64,
     counts: Counts,
 }
 
 impl Reading {
-    /// The mean with four decimals, 0 when there was no value.
+    /// Returns the mean rounded to four decimal places, or 0 if the summary is empty.
     pub fn average(&self) -> f64 {
         java::java_average(self.sum, self.count)
     }
 
-    /// The quantile `q` (0..1); 0 when there was no value.
+    /// Returns the quantile `q` (from 0 to 1), or 0 if the summary is empty.
     pub fn quantile(&self, q: f64) -> f64 {
         self.counts.quantile(q, self.min, self.max)
     }
 
-    /// What was counted so far, to tell later what came after.
+    /// Returns a checkpoint of the histogram, which can later be passed to `quantiles_since`.
     pub(super) fn past(&self) -> Past {
         self.counts.past()
     }
 
-    /// The quantiles `qs` of what was counted since `past`; NaN when that is
-    /// nothing, as in Prometheus.
+    /// Returns each quantile in `qs` paired with its value, computed over the values recorded after `past`.
+    /// If there are no such values the result is NaN, as is the convention in Prometheus.
     pub(super) fn quantiles_since(&self, past: Option<&Past>, qs: &[f64]) -> Vec<(f64, f64)> {
         let mut recent = self.counts.clone();
         if let Some(past) = past {
@@ -251,12 +267,13 @@ impl Reading {
         qs.iter().map(|q| (*q, value(*q))).collect()
     }
 
-    /// How many values were at most as large as each of `bounds`, to the width of a bucket.
+    /// Returns, for each of the ascending `bounds`, the number of values that are less than or equal to it.
+    /// The precision is limited by the width of the histogram's buckets.
     pub(super) fn at_most(&self, bounds: &[u64]) -> Vec<u64> {
         self.counts.at_most(bounds)
     }
 
-    /// The quantile as a whole number (`Math.round`).
+    /// Returns the quantile `q`, rounded half up like Java's `Math.round`.
     pub fn quantile_rounded(&self, q: f64) -> i64 {
         (self.quantile(q) + 0.5).floor() as i64
     }
@@ -336,7 +353,7 @@ mod tests {
         }
         summary.record(30);
         let reading = summary.read();
-        assert_eq!(reading.quantile_rounded(0.5), 6); // 5.5 goes up
+        assert_eq!(reading.quantile_rounded(0.5), 6); // 5.5 is rounded up.
         assert_eq!(reading.quantile_rounded(0.95), 30);
         assert_eq!(reading.quantile_rounded(0.999), 30);
     }

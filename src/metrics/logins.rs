@@ -1,29 +1,36 @@
-//! Logins and refusals: series of our own.
+//! Metrics about client authentication.
+//!
+//! ZooKeeper has no such metrics. They are exported in the Prometheus format, and the default provider's
+//! `mntr` output does not include them.
 //!
 //! # Invariants
 //!
-//! * The series are in the exposition only, under names that ZooKeeper does not use; `mntr` stays
-//!   ZooKeeper's.
-//! * Labels are codes of our own: nothing that a peer sent becomes one.
+//! * Label values are Oxkeeper's own codes or the names of keys in its keytab. Text that a client sent never
+//!   becomes a label.
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 
 use super::sets::CounterSet;
 
-/// Logins by SASL, label `mechanism`.
+/// The counter of successful SASL authentications, with the label `mechanism`.
 pub const LOGINS: &str = "oxkeeper_logins";
-/// Refused logins, auth packets and requests without a login, label `reason`.
+/// The counter of refused SASL authentications, refused auth packets and requests that lacked a required
+/// authentication, with the label `reason`.
 pub const REFUSALS: &str = "oxkeeper_login_refusals";
-/// Logins by DIGEST-MD5 over connections without TLS.
+/// The counter of DIGEST-MD5 authentications on connections without TLS.
 pub const BARE_DIGESTS: &str = "oxkeeper_digest_md5_without_tls";
-/// Sessions without a login, where one is required.
+/// The gauge of sessions that have not authenticated although the server requires it.
 pub const WITHOUT_LOGIN: &str = "oxkeeper_sessions_without_login";
-/// Logins by Kerberos, label `key`: the service principal and key number that the ticket was made with. A key that
-/// is counted no more can be removed from the keytab.
+/// The counter of Kerberos authentications by keytab key.
+///
+/// The label `key` holds the service principal and the key version number for which the ticket was issued.
+/// When the count of an old key stops growing, that key can be removed from the keytab.
 pub const KEYS: &str = "oxkeeper_logins_by_key";
-/// Furthest clocks of clients that were let in, ms ahead of ours, label `furthest`: `ahead`, `behind`.
+/// The gauge of the largest clock skew among authenticated clients, in milliseconds. The label `furthest` is
+/// `ahead` or `behind`, and the value is negative for a clock that is behind the server's.
 pub const SKEW: &str = "oxkeeper_client_clock_skew_ms";
 
+/// The current values of the authentication metrics.
 #[derive(Default)]
 pub struct LoginCounts {
     logins: CounterSet,
@@ -32,68 +39,72 @@ pub struct LoginCounts {
     bare_digests: AtomicU64,
     ahead_ms: AtomicI64,
     behind_ms: AtomicI64,
-    /// One more than there are; 0 where no login is required.
+    /// The number of unauthenticated sessions plus one. 0 means that authentication is not required, so the
+    /// gauge is not exported.
     without_login: AtomicU64,
 }
 
 impl LoginCounts {
-    /// Somebody logged in by this mechanism.
+    /// Counts a successful authentication with `mechanism`.
     pub fn login(&self, mechanism: &'static str) {
         self.logins.add(mechanism, 1);
     }
 
-    /// Somebody was refused, by the code of the reason.
+    /// Counts a refusal with the reason code `reason`.
     pub fn refused(&self, reason: &'static str) {
         self.refusals.add(reason, 1);
     }
 
-    /// A ticket was made with this key of the keytab.
+    /// Counts a Kerberos ticket that was issued for key version `kvno` of the principal `service`.
     pub fn key(&self, service: &str, kvno: u32) {
         self.keys.add(&format!("{service} kvno {kvno}"), 1);
     }
 
-    /// A login by DIGEST-MD5 used no TLS. True for the first one.
+    /// Counts a DIGEST-MD5 authentication without TLS. Returns whether it was the first, so that the caller
+    /// can warn once.
     pub fn bare_digest(&self) -> bool {
         self.bare_digests.fetch_add(1, Relaxed) == 0
     }
 
-    /// The clock of a client is so far ahead of ours (negative: behind). True when none was further.
+    /// Records that a client's clock is `ms` milliseconds ahead of the server's, or behind it if `ms` is
+    /// negative. Returns whether this is the largest skew so far in that direction.
     pub fn skew(&self, ms: i64) -> bool {
         let (ahead, behind) = (self.ahead_ms.fetch_max(ms, Relaxed), self.behind_ms.fetch_min(ms, Relaxed));
         ms > ahead || ms < behind
     }
 
-    /// The furthest clocks: ahead, and behind as a negative number.
+    /// Returns the largest skew ahead of the server's clock and the largest skew behind it, in milliseconds.
+    /// The second value is zero or negative.
     pub fn skews(&self) -> (i64, i64) {
         (self.ahead_ms.load(Relaxed), self.behind_ms.load(Relaxed))
     }
 
-    /// So many sessions have no login now.
+    /// Sets the current number of unauthenticated sessions.
     pub fn without_login_is(&self, sessions: usize) {
         self.without_login.store(sessions as u64 + 1, Relaxed);
     }
 
-    /// Logins by mechanism.
+    /// Returns the number of successful authentications for each mechanism.
     pub fn logins(&self) -> Vec<(&str, u64)> {
         self.logins.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
-    /// Refusals by reason.
+    /// Returns the number of refusals for each reason code.
     pub fn refusals(&self) -> Vec<(&str, u64)> {
         self.refusals.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
-    /// Logins by the key of their ticket.
+    /// Returns the number of Kerberos authentications for each keytab key.
     pub fn keys(&self) -> Vec<(&str, u64)> {
         self.keys.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
-    /// Logins by DIGEST-MD5 without TLS; `None` before the first.
+    /// Returns the number of DIGEST-MD5 authentications without TLS, or `None` if there have been none.
     pub fn bare_digests(&self) -> Option<u64> {
         Some(self.bare_digests.load(Relaxed)).filter(|n| *n > 0)
     }
 
-    /// Sessions without a login; `None` where none is required.
+    /// Returns the number of unauthenticated sessions, or `None` if authentication is not required.
     pub fn without_login(&self) -> Option<u64> {
         self.without_login.load(Relaxed).checked_sub(1)
     }

@@ -1,10 +1,12 @@
-//! The metrics part of `mntr`, as each provider prints it.
+//! Generates the metric lines of the four-letter word `mntr`.
 //!
-//! # Invariants
+//! As in ZooKeeper, the format depends on the metrics provider:
 //!
-//! * The default provider prints gauges, keyed gauges, counters, keyed
-//!   counters, summaries (basic, then with percentiles), keyed summaries.
-//! * Empty summaries print zeroes.
+//! * The default provider prints gauges, keyed gauges, counters, keyed counters, summaries (first the basic
+//!   ones, then those with percentiles) and keyed summaries, in that order. An empty summary is printed as
+//!   zeros.
+//! * The Prometheus provider prints its samples, with the labels as part of the key.
+//! * The null provider prints nothing.
 
 use prometheus::proto::{LabelPair, MetricType};
 
@@ -13,11 +15,11 @@ use super::gauges::{Gauges, Value};
 use super::kinds::{Detail, Reading, Summary};
 use super::table::{Metrics, Provider};
 
-/// Percentile keys of `mntr`.
+/// The key prefix and the quantile of each percentile that the default provider prints.
 const PERCENTILES: [(&str, f64); 4] = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
 
-/// Hands every line of the configured provider to `line`: key without `zk_`,
-/// and value.
+/// Calls `line` with the key and the value of each line, in the format of the configured provider. The keys
+/// do not include the `zk_` prefix.
 pub fn lines(metrics: &Metrics, gauges: &Gauges, line: &mut dyn FnMut(&str, Value)) {
     match metrics.provider() {
         Provider::Default => default_lines(metrics, gauges, line),
@@ -51,6 +53,8 @@ fn default_lines(metrics: &Metrics, gauges: &Gauges, line: &mut dyn FnMut(&str, 
             summary_lines(&format!("{key}_{name}"), summary, line);
         }
     }
+    // Oxkeeper's own counters and gauges are printed only if they are non-zero, so that the output normally
+    // has the same keys as ZooKeeper's.
     for (name, _, value) in metrics.own.all().into_iter().filter(|(_, _, value)| *value > 0) {
         line(name, count(value));
     }
@@ -75,8 +79,8 @@ fn summary_lines(name: &str, summary: &Summary, line: &mut dyn FnMut(&str, Value
     }
 }
 
-/// Every sample of the exposition, with its labels in the key and a double as
-/// its value.
+/// Emits one line per Prometheus sample. The labels are part of the key, and every value is a floating-point
+/// number.
 fn prometheus_lines(metrics: &Metrics, gauges: &Gauges, line: &mut dyn FnMut(&str, Value)) {
     for family in exposition::families(metrics, gauges) {
         let name = family.name();

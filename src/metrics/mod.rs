@@ -1,39 +1,46 @@
-//! Names, registry, exposition.
+//! Records the server's metrics and exports them through `mntr` and the Prometheus endpoint.
 //!
-//! The rest of the server records into the fields of [`Metrics`], which are
-//! named as in ZooKeeper: `metrics.readlatency.record_ns(..)`,
-//! `metrics.commit_count.inc()`. Numbers that exist anyway (znodes, sessions,
-//! connections) are handed over as [`Gauges`] when somebody asks. `mntr` and the
-//! Prometheus exposition both print from these two.
+//! Other modules record events in the fields of [`Metrics`], which have the same names as in ZooKeeper, for
+//! example `metrics.readlatency.record_ns(..)` or `metrics.commit_count.inc()`. Values that the server keeps
+//! anyway, such as the number of znodes, sessions and connections, are not recorded. The server reads them
+//! into a [`Gauges`] when the metrics are requested. Both `mntr` and the Prometheus output are generated from
+//! these two structs.
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | `slots` | one block of cells per thread, summed when read |
-//! | `histogram` | log-linear buckets: percentiles |
-//! | [`kinds`] | counter, summary |
-//! | [`sets`] | the same by key |
-//! | [`table`] | the recorded metrics: name, kind, meaning |
-//! | [`gauges`] | the gauges: name, meaning |
-//! | [`stats`] | the numbers of `srvr` |
-//! | [`decisions`] | decisions by operation and outcome (our own series) |
-//! | [`logins`] | logins and refusals (our own series) |
-//! | [`tls`] | TLS by outcome (our own series) |
-//! | [`oxkeeper`] | series that ZooKeeper does not have |
-//! | [`stages`], [`slow`], [`top`] | where time goes, what took long, who asks most (our own series) |
-//! | [`steps`] | the longest step of each kind on threads that others wait for (our own series) |
-//! | [`mntr`], [`exposition`] | the two texts |
-//! | [`history`] | the last hour, for charts |
-//! | [`window`] | the exposition with quantiles of the last minutes |
-//! | [`server_facts`] | the rest of our own series; `jvm_` aliases |
-//! | [`reference`] | `docs/metrics.md` |
-//! | [`absent`] | what ZooKeeper has and this server cannot have |
+//! | `slots` | per-thread storage for counters, which is summed when it is read |
+//! | `histogram` | a log-linear histogram for computing quantiles |
+//! | [`kinds`] | counters and summaries |
+//! | [`sets`] | counters and summaries with one value per key |
+//! | [`table`] | the names, types and descriptions of ZooKeeper's counters and summaries |
+//! | [`gauges`] | the names and descriptions of ZooKeeper's gauges |
+//! | [`stats`] | the statistics that `srvr` prints |
+//! | [`absent`] | ZooKeeper's metrics that are missing or always zero in Oxkeeper |
+//! | [`mntr`], [`exposition`](mod@exposition) | the two output formats |
+//! | [`window`] | the sliding window for the quantiles in the Prometheus output |
+//! | [`history`] | samples of the last hour, for the console's charts |
+//! | [`reference`](mod@reference) | the generator for `docs/metrics.md` |
+//!
+//! The remaining modules hold metrics that only Oxkeeper has:
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`oxkeeper`] | simple counters and gauges without labels |
+//! | [`decisions`] | requests by operation and outcome |
+//! | [`logins`] | successful and refused authentications |
+//! | [`tls`] | refused TLS handshakes and certificate reloads |
+//! | [`stages`] | the time that requests spend in each processing stage |
+//! | [`slow`] | slow requests |
+//! | [`top`] | the busiest clients and path prefixes |
+//! | [`steps`] | the longest uninterrupted work on latency-critical threads |
+//! | [`server_facts`] | values that are collected for each scrape, and the `jvm_` aliases |
 //!
 //! # Invariants
 //!
-//! * Recording costs a few nanoseconds: no lock, no shared cache line, no
-//!   allocation after a thread's first sample.
-//! * Every row of ZooKeeper 3.9.5 is recorded, a gauge, or listed as absent
-//!   with its reason.
+//! * Recording a value in a counter or a summary takes a few nanoseconds. It takes no lock, writes no cache
+//!   line that another thread writes, and allocates only for a thread's first sample.
+//! * Every metric of ZooKeeper 3.9.5 is either recorded, exported as a gauge, or listed in [`absent`] with a
+//!   reason.
 
 pub mod absent;
 pub mod decisions;
@@ -78,7 +85,8 @@ pub use window::Window;
 mod tests {
     use super::*;
 
-    /// All series of ZooKeeper 3.9.5: name and kind; `jvm` for absent ones.
+    /// The name and the kind of every metric of ZooKeeper 3.9.5. Metrics that describe the JVM have the kind
+    /// `jvm`.
     const NAMES: &str = include_str!("../../tests/data/metrics.txt");
 
     fn kind(row: &Row) -> &'static str {

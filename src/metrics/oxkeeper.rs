@@ -1,40 +1,42 @@
-//! Series that ZooKeeper does not have.
+//! Counters and gauges without labels that only Oxkeeper has.
 //!
 //! # Invariants
 //!
-//! * Names start with `oxkeeper_`, so that they never meet one of ZooKeeper's.
-//! * Those that are zero are not printed: a plain server's answers are ZooKeeper's.
+//! * Every name starts with `oxkeeper_`, so it cannot collide with one of ZooKeeper's metrics.
+//! * `mntr` omits these metrics while they are zero, so a server that uses none of Oxkeeper's extensions
+//!   prints the same keys as ZooKeeper. A Prometheus scrape always includes them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::table::Kind;
 
-/// A number of one of these series. Counted on paths where a shared cache line does no harm.
+/// The value of a counter or a gauge. All threads share one atomic, so it should not be updated on a path
+/// where contention matters.
 #[derive(Debug, Default)]
 pub struct Number(AtomicU64);
 
 impl Number {
-    /// One more.
+    /// Increments the value by one.
     pub fn inc(&self) {
         self.add(1);
     }
 
-    /// So many more.
+    /// Increments the value by `n`.
     pub fn add(&self, n: u64) {
         self.0.fetch_add(n, Ordering::Relaxed);
     }
 
-    /// One less of a gauge.
+    /// Decrements a gauge by one.
     pub fn dec(&self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// A gauge's value.
+    /// Sets a gauge to `n`.
     pub fn set(&self, n: u64) {
         self.0.store(n, Ordering::Relaxed);
     }
 
-    /// The value.
+    /// Returns the current value.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -42,19 +44,20 @@ impl Number {
 
 macro_rules! own {
     ($($field:ident $kind:ident $meaning:literal;)*) => {
-        /// Our own series, a field each.
+        /// Oxkeeper's own counters and gauges. Each is exported under its field name with the prefix
+        /// `oxkeeper_`.
         #[derive(Debug, Default)]
         pub struct Own {
             $(#[doc = $meaning] pub $field: Number,)*
         }
 
-        /// What each series tells, in the order of [`Own::all`].
+        /// Returns the description of each metric, in the same order as [`Own::all`].
         pub fn meanings() -> &'static [&'static str] {
             &[$($meaning,)*]
         }
 
         impl Own {
-            /// Name, kind and value of every series.
+            /// Returns the name, the kind and the current value of each metric.
             pub fn all(&self) -> Vec<(&'static str, Kind, u64)> {
                 vec![$((concat!("oxkeeper_", stringify!($field)), Kind::$kind, self.$field.get()),)*]
             }
@@ -63,26 +66,35 @@ macro_rules! own {
 }
 
 own! {
-    audit_records Counter "Records that the audit log took.";
-    audit_lost Counter "Audit records that were not kept: full queue, or a disk that failed.";
-    audit_unwritable Gauge "1 while the audit file cannot be written.";
-    secrets_readable_by_others Gauge "Files with secrets that others than their owner may read.";
-    super_digest_enabled Gauge "1 while superDigest gives somebody all rights.";
-    skip_acl_enabled Gauge "1 while no ACL is checked (skipACL).";
-    relearning Gauge "1 while this member has no data that it may trust, and does not vote before it has learned them from a leader.";
-    damaged_sets_kept Gauge "Sets of damaged files that were set aside in the data directories (version-2.damaged-*).";
-    damaged_tails_kept Gauge "Ends of the log that a start cut off although they may have been acknowledged (oxkeeper/cut/damaged.*).";
-    disk_stalled Gauge "1 while the disk of this member has left a write unanswered for longer than peerSilenceMs, and at least a second.";
-    leader_refused Gauge "1 while this member refuses to follow a leader that lacks committed transactions.";
-    connections_held Counter "Client connections that were kept open when this member lost its role.";
-    held_connections_closed Counter "Those of them that had to be closed before this member served again.";
-    output_held Counter "Times that the output of a client connection was held back because this member may have been cut off from the ensemble.";
-    site_generation Gauge "Promotions so far: the first site votes while it is even, the second while it is odd.";
-    site_unconfirmed Gauge "1 while this member does not vote because the other site may have been promoted.";
-    site_lag_seconds Gauge "At the standby site: whole seconds since the own copy was last known to be complete.";
-    site_lag_transactions Gauge "At the standby site: transactions that were missing at the leader's last heartbeat.";
-    site_standby_away Gauge "Members of the standby site that do not answer or do not serve.";
-    rescue_sessions Gauge "Sessions with super rights given through the rescue socket.";
+    audit_records Counter "Number of records that the audit log has accepted.";
+    audit_lost Counter "Number of audit records that were lost because the queue was full or a disk write failed.";
+    audit_unwritable Gauge "1 while the audit file cannot be written, otherwise 0.";
+    secrets_readable_by_others Gauge "Number of files that contain secrets and are readable by users other than their owner.";
+    super_digest_enabled Gauge "1 if `superDigest` is set, which gives one user all permissions, otherwise 0.";
+    skip_acl_enabled Gauge "1 if ACL checks are disabled by `skipACL`, otherwise 0.";
+    relearning Gauge "1 while this member has no trustworthy data and does not vote until it has resynchronized from \
+         a leader, otherwise 0.";
+    damaged_sets_kept Gauge "Number of sets of damaged files that were moved aside and are still in the data directories \
+         (`version-2.damaged-*`).";
+    damaged_tails_kept Gauge "Number of saved log tails (`oxkeeper/cut/damaged.*`) that were cut off at startup although \
+         their transactions may have been acknowledged.";
+    disk_stalled Gauge "1 while a disk write has been pending for longer than `peerSilenceMs` and for at least one \
+         second, otherwise 0.";
+    leader_refused Gauge "1 while this member refuses to follow a leader that lacks committed transactions, otherwise 0.";
+    connections_held Counter "Number of client connections that were held open when this member lost its role as leader, \
+         follower or observer.";
+    held_connections_closed Counter "Number of held client connections that had to be closed before this member resumed serving.";
+    output_held Counter "Number of times that output to a client was delayed because this member may have lost contact \
+         with the ensemble.";
+    site_generation Gauge "Number of site promotions so far. The first site votes while the number is even, and the \
+         second site votes while it is odd.";
+    site_unconfirmed Gauge "1 while this member does not vote because the other site may have been promoted, otherwise 0.";
+    site_lag_seconds Gauge "On a member of the standby site, the time since its copy of the data was last known to be \
+         complete, in whole seconds.";
+    site_lag_transactions Gauge "On a member of the standby site, the number of transactions that it was missing at the \
+         leader's last heartbeat.";
+    site_standby_away Gauge "Number of members of the standby site that are unreachable or not serving.";
+    rescue_sessions Gauge "Number of sessions that have superuser permissions granted through the rescue socket.";
 }
 
 #[cfg(test)]

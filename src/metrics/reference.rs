@@ -1,8 +1,7 @@
-//! The reference of metrics, from the tables: `docs/metrics.md`.
+//! Generates the reference page `docs/metrics.md` from the metric tables.
 //!
-//! # Invariants
-//!
-//! * Everything that the exposition can print is in it; a test keeps the committed page up to date.
+//! The page lists every metric that the Prometheus endpoint can export. A test fails if the committed page is
+//! out of date; run it with `OXKEEPER_WRITE_DOCS=1` to regenerate the page.
 
 use std::fmt::Write as _;
 
@@ -15,7 +14,7 @@ use super::stages;
 use super::table::{Kind, RECORDED, Row};
 use crate::limits::{METRIC_SET_KEYS, METRIC_WINDOW_MARK_SECONDS, METRIC_WINDOW_MARKS};
 
-/// Type in the exposition, and labels.
+/// Returns the texts of the `type` and `labels` columns for a kind of metric.
 fn kind(kind: Kind) -> (&'static str, &'static str) {
     match kind {
         Kind::Counter => ("counter", ""),
@@ -29,16 +28,17 @@ fn kind(kind: Kind) -> (&'static str, &'static str) {
     }
 }
 
+/// Appends `rows` to `out` as a Markdown table sorted by name, and leaves `rows` empty.
 fn table(out: &mut String, rows: &mut Vec<(String, &str, &str, String)>) {
     rows.sort();
-    out.push_str("| name | type | labels | what it tells |\n|---|---|---|---|\n");
+    out.push_str("| name | type | labels | description |\n|---|---|---|---|\n");
     for (name, kind, labels, meaning) in rows.drain(..) {
         let _ = writeln!(out, "| `{name}` | {kind} | {labels} | {meaning} |");
     }
     out.push('\n');
 }
 
-/// The page.
+/// Returns the contents of `docs/metrics.md`.
 pub fn markdown() -> String {
     let mut out = String::new();
     let minutes = METRIC_WINDOW_MARK_SECONDS * METRIC_WINDOW_MARKS as u64 / 60;
@@ -47,22 +47,39 @@ pub fn markdown() -> String {
         out,
         "# Metrics
 
-Generated from the tables in `src/metrics`; do not edit.
+This page is generated from the tables in `src/metrics`. Do not edit it.
 
-`metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider` serves them at
-`http://host:7000/metrics` (`metricsProvider.httpHost`, `metricsProvider.httpPort`), and at
-`metricsProvider.httpsPort` over TLS, where a client certificate is required unless
-`metricsProvider.ssl.need.client.auth=false`. With `httpsPort`, the plain port opens only if `httpPort` is set to
-another port. `mntr` prints ZooKeeper's metrics from the same numbers; with the null provider it prints none.
-Quantiles of a scrape are those of about the last {minutes} minutes; counts, sums and `mntr`'s quantiles those since the start.
-In ZooKeeper's metrics a label `key` is a top-level path or a server id; beyond {METRIC_SET_KEYS} keys of a counter or summary
-the rest is kept together under `*`, as are keys of more than 256 bytes.
+To export metrics to Prometheus, set
+`metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider`. The server then serves them at
+`http://host:7000/metrics`. Use `metricsProvider.httpHost` and `metricsProvider.httpPort` to change the address.
 
-Alert rules are in `packaging/prometheus`, a dashboard in `packaging/grafana`.
+To serve them over TLS, set `metricsProvider.httpsPort`. That port requires a client certificate unless
+`metricsProvider.ssl.need.client.auth=false`. If `httpsPort` is set, the plaintext port is opened only if `httpPort` is set to
+a different port.
+
+The four-letter word `mntr` prints ZooKeeper's metrics from the same data. With the null provider it prints no metrics.
+
+The quantiles in a Prometheus scrape cover roughly the last {minutes} minutes. Counts, sums and the quantiles in `mntr` cover the
+time since the server started.
+
+In ZooKeeper's metrics, the label `key` is the name of a top-level znode or a server ID. A counter or summary tracks at most
+{METRIC_SET_KEYS} keys. Further keys, and keys longer than 256 bytes, are combined under the key `*`.
+
+Alert rules are in `packaging/prometheus`, and a dashboard is in `packaging/grafana`.
 
 ## ZooKeeper's metrics
 
-Names, types, labels and quantiles are those of ZooKeeper 3.9.5.
+The names, types, labels and quantiles match ZooKeeper 3.9.5. For a summary, the type column lists the exported quantiles.
+
+Many names refer to ZooKeeper's request processors, which Oxkeeper does not have. The descriptions say what Oxkeeper measures
+instead, and use these terms:
+
+- The *core loop* is the thread that orders writes and applies committed transactions.
+- A *learner* is a follower or an observer.
+- An *apply round* is one pass of the core loop over the committed transactions that are waiting to be applied. Only members of
+  an ensemble record these rounds.
+- The *creation* of a transaction is the timestamp that the leader gave it. On a learner, a time that is measured from the
+  creation includes any difference between the clocks of the two servers.
 "
     );
     let of = |row: &Row| {
@@ -74,14 +91,15 @@ Names, types, labels and quantiles are those of ZooKeeper 3.9.5.
         RECORDED.iter().chain(GAUGES).map(of).partition(|row| why(&row.0).is_some());
     table(&mut out, &mut rows);
     still.iter_mut().for_each(|row| row.3 = why(&row.0).unwrap_or_default());
-    out.push_str("These are always 0 here (quantiles: NaN); the last column says why.\n\n");
+    out.push_str("The following metrics are exported for compatibility. They are always 0, and their quantiles \
+         are NaN. The last column gives the reason.\n\n");
     table(&mut out, &mut still);
     let _ = writeln!(
         out,
-        "## Oxkeeper's own
+        "## Oxkeeper's own metrics
 
-`oxkeeper_stage_seconds` has buckets from {} us to {} us, each twice the one before. What clients choose \
-(principals, paths) is bounded in number and length.
+The histogram `oxkeeper_stage_seconds` has buckets from {} to {} microseconds, and each bucket's bound is twice the previous one.
+Label values that come from clients, such as principals and paths, are limited in number and in length.
 ",
         first.unwrap_or_default(),
         last.unwrap_or_default()
@@ -97,7 +115,7 @@ Names, types, labels and quantiles are those of ZooKeeper 3.9.5.
     table(&mut out, &mut rows);
     let _ = writeln!(
         out,
-        "## Absent\n\nEach of these {REASON}.\n\n{}",
+        "## Metrics that are not exported\n\nEach of these {REASON}.\n\n{}",
         ABSENT.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
     );
     out

@@ -1,11 +1,14 @@
-//! What ZooKeeper does not tell: stages, slow operations, who asks most, keys and certificates that end,
-//! room on disks, open ACLs; and, on demand, series of a Java machine made of figures of the process.
+//! Builds the Oxkeeper-specific metrics that are added to each Prometheus scrape.
+//!
+//! They cover request stages, slow operations, the busiest clients, the expiry of keys and certificates, disk
+//! space, world-writable znodes and subtree sizes. If `metricsProvider.jvmAliases` is set, this module also
+//! exports figures about the process under the names of common JVM metrics.
 //!
 //! # Invariants
 //!
-//! * In the exposition only, never in `mntr`, under names that begin with `oxkeeper_`; but for the `jvm_` aliases,
-//!   which are there on demand alone.
-//! * Every label takes a bounded number of values, whatever clients send.
+//! * The metrics that are defined here appear only in a scrape, never in `mntr`. Their names start with
+//!   `oxkeeper_`, except for the optional `jvm_` aliases.
+//! * Every label has a bounded number of values, regardless of what clients send.
 
 use std::time::Duration;
 
@@ -22,91 +25,93 @@ use crate::types::Subtree;
 use crate::types::process::ProcessFigures;
 use crate::types::usage::{LargeZnode, LargeZnodes};
 
-/// What the server knows beside its gauges, at one moment.
+/// The state that the server collects for one scrape, in addition to ZooKeeper's gauges.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ServerFacts {
-    /// Seconds until the certificate of a port ends, by port; negative when it has.
+    /// The name of each TLS port with the seconds until its certificate expires. The value is negative if it
+    /// has expired.
     pub certificates: Vec<(&'static str, i64)>,
-    /// Keys of the keytab, the newest one of every principal.
+    /// The newest key of each principal in the keytab.
     pub keytab: Vec<KeytabKey>,
-    /// Room on the disks of data and log.
+    /// The space on the file systems of `dataDir` and `dataLogDir`.
     pub disks: Vec<DiskRoom>,
-    /// Znodes whose ACL lets anybody change something.
+    /// Number of znodes whose ACL allows anyone to make changes, or `None` if the server is not serving.
     pub world_writable: Option<u64>,
-    /// The largest top-level znodes.
+    /// The largest top-level subtrees.
     pub subtrees: Vec<Subtree>,
-    /// The znode with most data, and the one with the longest list of children.
+    /// The znode with the most data and the znode with the longest list of children.
     pub large: LargeZnodes,
-    /// `jute.maxbuffer`.
+    /// The value of `jute.maxbuffer`, in bytes.
     pub max_buffer: u64,
-    /// Limits of clients and paths.
+    /// The counters of each configured `limit.<name>`.
     pub limits: Vec<LimitFacts>,
-    /// Is the audit log on?
+    /// Whether the audit log is enabled.
     pub audit_enabled: bool,
-    /// Are clients served?
+    /// Whether the server is serving clients.
     pub serving: bool,
-    /// Role of a member: what `srvr` prints as mode.
+    /// The server's role, as `srvr` prints it after `Mode:`.
     pub mode: &'static str,
-    /// Figures for the `jvm_` aliases, where they are wanted.
+    /// The values for the `jvm_` aliases, or `None` if the aliases are disabled.
     pub machine: Option<Machine>,
 }
 
-/// The newest key of a principal.
+/// The newest key of one principal in the keytab.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeytabKey {
     pub principal: String,
-    /// Its key number.
+    /// The key version number.
     pub kvno: u32,
-    /// Seconds since it was written.
+    /// The time since the key was written to the keytab, in seconds.
     pub age: i64,
-    /// Seconds until it is older than the realm allows, where that is known; negative when it is.
+    /// The seconds until the key is older than `kerberos.keytab.maxAgeDays`, or `None` if that is not set.
+    /// The value is negative if the key is already too old.
     pub expires: Option<i64>,
 }
 
-/// How often a limit was felt.
+/// How often one configured limit has delayed or refused clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LimitFacts {
     pub name: String,
-    /// Requests that had to wait.
+    /// Number of requests that the limit has delayed.
     pub delayed: u64,
-    /// Requests and connections that were refused.
+    /// Number of requests, watches and connections that the limit has refused.
     pub refused: u64,
 }
 
-/// Room on a disk, bytes.
+/// The free and total space of a file system, in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskRoom {
-    /// `data` or `log`.
+    /// The value of the label `dir`: `data` for `dataDir`, or `log` for `dataLogDir`.
     pub dir: &'static str,
-    /// What this server may still write.
+    /// The space that is available to this server.
     pub free: u64,
-    /// All of it.
+    /// The size of the file system.
     pub total: u64,
 }
 
-/// What stands for a Java machine.
+/// The figures that are exported under the names of JVM metrics.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Machine {
-    /// The process.
+    /// The resource usage of the process.
     pub figures: ProcessFigures,
-    /// Memory that the process may use, bytes.
+    /// The memory limit of the process in bytes, if it is known.
     pub memory_limit: Option<u64>,
 }
 
-/// A series of our own, for the reference.
+/// The documentation of one Oxkeeper-specific metric, used for its help text and for `docs/metrics.md`.
 pub struct OwnRow {
     pub name: &'static str,
-    /// Type in the exposition.
+    /// The Prometheus metric type.
     pub kind: &'static str,
-    /// Labels, between commas.
+    /// The names of the labels, separated by commas.
     pub labels: &'static str,
-    /// What it tells, with its unit.
+    /// A description of the metric, including its unit.
     pub meaning: &'static str,
 }
 
 macro_rules! own_rows {
     ($($name:literal $kind:literal $labels:literal $meaning:literal;)*) => {
-        /// Our own series, but for the plain numbers of [`super::oxkeeper`].
+        /// The documentation of all Oxkeeper-specific metrics except those in [`super::oxkeeper`].
         pub const OWN: &[OwnRow] = &[$(OwnRow {
             name: $name,
             kind: $kind,
@@ -116,44 +121,67 @@ macro_rules! own_rows {
     };
 }
 
+// Columns: name, Prometheus type, labels, description.
 own_rows! {
-    "oxkeeper_stage_seconds" "histogram" "stage" "Time of requests in each stage: queue, admit, fsync, quorum, apply, reply.";
-    "oxkeeper_longest_step_seconds" "gauge" "step" "Longest piece of work since the start on a thread that others wait for: core, disk, links between members. Past 0.01 something needs a look; disk_sync is the disk's time.";
-    "oxkeeper_longest_step_cpu_seconds" "gauge" "step" "Most processor time of one such piece of work. If it is far less, the step waited for a processor, a lock or the file system.";
-    "oxkeeper_slow_operations" "counter" "operation, stage" "Requests that took longer than slow.operations.thresholdMs, by the stage that took most.";
-    "oxkeeper_top_principals" "gauge" "principal" "Requests of those who ask most: login, or ip:address without one. Estimated from a sample; old counts fade.";
-    "oxkeeper_top_prefixes" "gauge" "prefix" "Requests by the first two components of their path, the most frequent ones. Estimated from a sample; old counts fade.";
-    "oxkeeper_certificate_expiry_seconds" "gauge" "port" "Seconds until the certificate of a port ends; negative when it has.";
-    "oxkeeper_keytab_kvno" "gauge" "principal" "Newest key number of a principal in the keytab.";
-    "oxkeeper_keytab_key_age_seconds" "gauge" "principal" "Age of the newest key of a principal.";
-    "oxkeeper_keytab_expiry_seconds" "gauge" "principal" "Seconds until the newest key is older than kerberos.keytab.maxAgeDays; negative when it is.";
-    "oxkeeper_disk_free_bytes" "gauge" "dir" "Room for this server on the disk of dataDir (data) and of dataLogDir (log).";
-    "oxkeeper_disk_total_bytes" "gauge" "dir" "Size of these disks. Both metrics are absent for a file system that reports no size.";
-    "oxkeeper_world_writable_znodes" "gauge" "" "Znodes whose ACL lets anybody write, create, delete or change the ACL.";
-    "oxkeeper_subtree_znodes" "gauge" "path" "Znodes below a top-level znode, of the largest ones.";
-    "oxkeeper_subtree_bytes" "gauge" "path" "Bytes of data below each of the largest top-level znodes.";
-    "oxkeeper_subtree_writes" "counter" "path" "Creates, sets and deletes below each of the largest top-level znodes.";
-    "oxkeeper_largest_data_bytes" "gauge" "path" "Data of the largest znode, from 4 KiB on; sizes are compared in steps of 4 KiB.";
-    "oxkeeper_longest_list_bytes" "gauge" "path" "The longest list of children as a reply, from 4 KiB on; compared in the same steps.";
-    "oxkeeper_max_buffer_bytes" "gauge" "" "jute.maxbuffer, which data and lists of children have to stay below.";
-    "oxkeeper_limit_delayed" "counter" "limit" "Requests that had to wait by a limit of zoo.cfg.";
-    "oxkeeper_limit_refused" "counter" "limit" "Requests, watches and connections that a limit refused.";
-    "oxkeeper_audit_enabled" "gauge" "" "1 while there is an audit log.";
-    "oxkeeper_serving" "gauge" "" "1 while clients are served.";
-    "oxkeeper_mode" "gauge" "mode" "1 for what this server is: standalone, leader, follower, observer, or read-only (any member without a leader).";
-    "oxkeeper_decisions" "counter" "operation, result" "Answered requests by operation and outcome.";
-    "oxkeeper_logins" "counter" "mechanism" "Client logins by SASL.";
-    "oxkeeper_login_refusals" "counter" "reason" "Refused logins and requests without a login on client ports, by reason.";
-    "oxkeeper_logins_by_key" "counter" "key" "Kerberos logins by service principal and key number of the ticket: a key that is counted no more can leave the keytab.";
-    "oxkeeper_client_clock_skew_ms" "gauge" "furthest" "Furthest clocks of clients that were let in, ahead and behind.";
-    "oxkeeper_digest_md5_without_tls" "counter" "" "Logins by DIGEST-MD5 over connections without TLS.";
-    "oxkeeper_sessions_without_login" "gauge" "" "Sessions without a login, where one is required.";
-    "oxkeeper_tls_refused" "counter" "reason" "Refused TLS handshakes on client and HTTP ports, by reason.";
-    "oxkeeper_tls_reloads" "counter" "" "Reloads of TLS files of client and HTTP ports.";
-    "oxkeeper_tls_reload_failures" "counter" "" "Failed reloads of TLS files of client and HTTP ports.";
+    "oxkeeper_stage_seconds" "histogram" "stage" "Time that requests spend in each processing stage, in seconds. The stages are `queue`, \
+         `admit`, `fsync`, `quorum`, `apply` and `reply`.";
+    "oxkeeper_longest_step_seconds" "gauge" "step" "Longest uninterrupted piece of work since startup on a thread that others wait for (the core \
+         loop, the disk thread or a link between members), in seconds. Investigate values above 0.01, \
+         except for `disk_sync`, which measures the disk itself.";
+    "oxkeeper_longest_step_cpu_seconds" "gauge" "step" "Highest CPU time that a single step has used, in seconds. If it is far below \
+         `oxkeeper_longest_step_seconds`, the longest step was waiting for a CPU, a lock or the file \
+         system.";
+    "oxkeeper_slow_operations" "counter" "operation, stage" "Number of requests that took longer than `slow.operations.thresholdMs`, by operation and by \
+         the stage that took the most time.";
+    "oxkeeper_top_principals" "gauge" "principal" "Number of requests from each of the busiest clients, identified by principal, or by \
+         `ip:<address>` if not authenticated with SASL. The value is estimated from a sample, and older \
+         requests gradually lose weight.";
+    "oxkeeper_top_prefixes" "gauge" "prefix" "Number of requests for each of the busiest path prefixes (the first two components of a path). \
+         The value is estimated from a sample, and older requests gradually lose weight.";
+    "oxkeeper_certificate_expiry_seconds" "gauge" "port" "Time until the TLS certificate of a port expires, in seconds. The value is negative if it has \
+         expired.";
+    "oxkeeper_keytab_kvno" "gauge" "principal" "Key version number of each principal's newest key in the keytab.";
+    "oxkeeper_keytab_key_age_seconds" "gauge" "principal" "Age of each principal's newest key in the keytab, in seconds.";
+    "oxkeeper_keytab_expiry_seconds" "gauge" "principal" "Time until each principal's newest key is older than `kerberos.keytab.maxAgeDays`, in seconds. \
+         The value is negative if it is already older.";
+    "oxkeeper_disk_free_bytes" "gauge" "dir" "Space available to this server on the file system of `dataDir` (label `data`) or `dataLogDir` \
+         (label `log`), in bytes. It is omitted for a file system that reports no size.";
+    "oxkeeper_disk_total_bytes" "gauge" "dir" "Size of the file system of `dataDir` (label `data`) or `dataLogDir` (label `log`), in bytes. \
+         It is omitted for a file system that reports no size.";
+    "oxkeeper_world_writable_znodes" "gauge" "" "Number of znodes whose ACL allows anyone to write data, create or delete children, or change \
+         the ACL.";
+    "oxkeeper_subtree_znodes" "gauge" "path" "Number of znodes below each of the largest top-level znodes.";
+    "oxkeeper_subtree_bytes" "gauge" "path" "Total size of the data below each of the largest top-level znodes, in bytes.";
+    "oxkeeper_subtree_writes" "counter" "path" "Number of creates, data updates and deletes below each of the largest top-level znodes.";
+    "oxkeeper_largest_data_bytes" "gauge" "path" "Data size of the largest znode, in bytes. Znodes smaller than 4 KiB are not tracked, and sizes \
+         are compared at a granularity of 4 KiB.";
+    "oxkeeper_longest_list_bytes" "gauge" "path" "Size of the reply that lists the children of the znode with the longest such list, in bytes. \
+         Lists smaller than 4 KiB are not tracked, and sizes are compared at a granularity of 4 KiB.";
+    "oxkeeper_max_buffer_bytes" "gauge" "" "Value of `jute.maxbuffer`, in bytes. The data of a znode and the list of its children must \
+         stay below this size.";
+    "oxkeeper_limit_delayed" "counter" "limit" "Number of requests that were delayed by each `limit.<name>` in zoo.cfg.";
+    "oxkeeper_limit_refused" "counter" "limit" "Number of requests, watches and connections that were refused by each `limit.<name>` in zoo.cfg.";
+    "oxkeeper_audit_enabled" "gauge" "" "1 if the audit log is enabled, otherwise 0.";
+    "oxkeeper_serving" "gauge" "" "1 while the server is serving clients, otherwise 0.";
+    "oxkeeper_mode" "gauge" "mode" "Always 1. The label is the server's current mode: `standalone`, `leader`, `follower`, \
+         `observer` or `read-only`. Any member without a leader reports `read-only`.";
+    "oxkeeper_decisions" "counter" "operation, result" "Number of answered requests, by operation and outcome.";
+    "oxkeeper_logins" "counter" "mechanism" "Number of successful SASL authentications of clients, by mechanism.";
+    "oxkeeper_login_refusals" "counter" "reason" "Number of refused authentications on the client ports, and of requests refused because the \
+         client had not authenticated, by reason.";
+    "oxkeeper_logins_by_key" "counter" "key" "Number of Kerberos authentications, by the service principal and key version of the ticket. \
+         When the count of an old key stops growing, that key can be removed from the keytab.";
+    "oxkeeper_client_clock_skew_ms" "gauge" "furthest" "Largest clock skew seen among authenticated clients, in milliseconds. The value is positive \
+         for the label `ahead` and negative for the label `behind`.";
+    "oxkeeper_digest_md5_without_tls" "counter" "" "Number of DIGEST-MD5 authentications on connections without TLS.";
+    "oxkeeper_sessions_without_login" "gauge" "" "Number of sessions that have not authenticated. It is exported only if the server requires \
+         authentication.";
+    "oxkeeper_tls_refused" "counter" "reason" "Number of refused TLS handshakes on the client and HTTP ports, by reason.";
+    "oxkeeper_tls_reloads" "counter" "" "Number of successful reloads of the TLS files for the client and HTTP ports.";
+    "oxkeeper_tls_reload_failures" "counter" "" "Number of failed reloads of the TLS files for the client and HTTP ports.";
 }
 
-/// Families of everything here.
+/// Builds all metric families of this module. Families without samples are omitted.
 pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFamily> {
     let mut all = vec![
         stage_family(metrics),
@@ -191,7 +219,8 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     all.push(of("oxkeeper_audit_enabled", flag(beyond.audit_enabled)));
     all.push(of("oxkeeper_serving", flag(beyond.serving)));
     all.push(of("oxkeeper_mode", vec![labelled("mode", beyond.mode, 1.0)]));
-    // Those above zero are with ZooKeeper's; an alert needs the others, too.
+    // `exposition::families_since` exports these metrics only while they are non-zero. Alert rules also need
+    // the zeros, so add them here.
     all.extend(metrics.own.all().into_iter().filter(|(_, _, value)| *value == 0).map(own_family));
     all.extend(beyond.machine.iter().flat_map(aliases));
     all.retain(|family| !family.get_metric().is_empty());
@@ -216,6 +245,7 @@ fn usage_families(facts: &ServerFacts) -> [MetricFamily; 6] {
     ]
 }
 
+/// Builds a gauge sample with the single label `name`.
 fn labelled(name: &str, value: &str, number: f64) -> Metric {
     let mut sample = Metric::from_label(vec![label(name, value)]);
     sample.set_gauge(gauge(number, None).get_gauge().clone());
@@ -236,6 +266,7 @@ fn step_family(name: &'static str, longest: impl Fn(Step) -> Duration) -> Metric
     family(name, MetricType::GAUGE, samples.collect())
 }
 
+/// Converts the microseconds that a stage has recorded to a Prometheus histogram in seconds.
 fn histogram(stage: &Stage) -> Histogram {
     const MICROS: f64 = 1e6;
     let reading = stage.summary.read();
@@ -264,12 +295,17 @@ fn slow_family(metrics: &Metrics) -> MetricFamily {
 }
 
 fn top_family(name: &str, by: &str, seen: &[Seen]) -> MetricFamily {
-    // What may be nothing but an error of the sketch is not told.
+    // Omit keys whose count may consist mostly of the sketch's error. A key is exported only if its count is
+    // at least twice its error and at least the weight of one sample.
     let sure = seen.iter().filter(|s| s.count >= 2 * s.error.max(u64::from(TOP_SAMPLE) / 2));
     family(name, MetricType::GAUGE, sure.map(|s| labelled(by, &s.key, s.count as f64)).collect())
 }
 
-/// Series of a Java machine that alert rules and dashboards ask for, made of the process.
+/// Builds the JVM metrics that existing alert rules and dashboards commonly query, from figures about the
+/// process.
+///
+/// Resident memory is reported as the used heap, and the memory limit as the maximum heap. Metrics without an
+/// equivalent, such as garbage collection time, are constant.
 fn aliases(machine: &Machine) -> Vec<MetricFamily> {
     let figures = &machine.figures;
     let number = |n: Option<u64>| n.map_or(-1.0, |n| n as f64);

@@ -1,10 +1,10 @@
-//! Metrics with one value per key: per top-level path, per server id.
+//! Counters and summaries with one value per key, such as a top-level znode or a server ID.
 //!
 //! # Invariants
 //!
-//! * A look-up takes no lock: the table only gains entries, each written once.
-//! * Keys are bounded in number ([`METRIC_SET_KEYS`]) and length ([`METRIC_KEY_BYTES`]); values of further
-//!   keys are kept together under [`OTHER_KEYS`].
+//! * Looking up an existing key takes no lock. This works because entries are never removed or replaced.
+//! * The number of keys is limited by [`METRIC_SET_KEYS`] and their length by [`METRIC_KEY_BYTES`]. Values
+//!   for all other keys are combined under [`OTHER_KEYS`].
 
 use std::hash::BuildHasher as _;
 use std::sync::OnceLock;
@@ -14,12 +14,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::kinds::{Counter, Detail, Summary};
 use crate::limits::{METRIC_KEY_BYTES, METRIC_SET_KEYS};
 
-/// The key of all values whose own key found no room.
+/// The key under which values are recorded if their own key is too long or the table is full.
 pub const OTHER_KEYS: &str = "*";
 
-/// Places of the table: twice the keys, so that probes stay short.
+/// Number of slots in the hash table. It is twice the maximum number of keys, which keeps probe sequences
+/// short.
 const PLACES: usize = METRIC_SET_KEYS * 2;
-/// Places looked at for one key.
+/// Maximum number of slots that a lookup examines.
 const PROBES: usize = 32;
 
 struct Entry<T> {
@@ -27,11 +28,13 @@ struct Entry<T> {
     value: T,
 }
 
-/// An insert-only table from key to metric.
+/// An insert-only hash table from key to metric, with open addressing and linear probing.
 struct Keyed<T> {
     hasher: foldhash::fast::RandomState,
     places: Box<[OnceLock<Box<Entry<T>>>]>,
+    /// Number of occupied slots.
     keys: AtomicUsize,
+    /// The metric for `OTHER_KEYS`, which is created on first use.
     other: OnceLock<T>,
 }
 
@@ -45,6 +48,8 @@ impl<T> Keyed<T> {
         }
     }
 
+    /// Returns the metric for `key`, and creates it with `make` if necessary. Returns the metric for
+    /// `OTHER_KEYS` if the key cannot be inserted.
     #[inline]
     fn entry(&self, key: &str, make: impl Fn() -> T) -> &T {
         let start = self.hasher.hash_one(key) as usize;
@@ -54,6 +59,8 @@ impl<T> Keyed<T> {
             };
             let entry = match place.get() {
                 Some(entry) => entry,
+                // An empty slot ends the probe sequence, so the key is new. Insert it only if the limits
+                // allow.
                 None if self.keys.load(Relaxed) >= METRIC_SET_KEYS || key.len() > METRIC_KEY_BYTES => break,
                 None => place.get_or_init(|| {
                     self.keys.fetch_add(1, Relaxed);
@@ -61,6 +68,8 @@ impl<T> Keyed<T> {
                     Box::new(Entry { key, value: make() })
                 }),
             };
+            // Compare the key even after `get_or_init`, because another thread may have filled the slot with
+            // a different key first.
             if &*entry.key == key {
                 return &entry.value;
             }
@@ -68,7 +77,7 @@ impl<T> Keyed<T> {
         self.other.get_or_init(make)
     }
 
-    /// All keys and metrics, sorted by key.
+    /// Returns all keys with their metrics, sorted by key. `OTHER_KEYS` comes last if it has been used.
     fn all(&self) -> Vec<(&str, &T)> {
         let entries = self.places.iter().filter_map(OnceLock::get);
         let mut all: Vec<_> = entries.map(|e| (&*e.key, &e.value)).collect();
@@ -78,7 +87,7 @@ impl<T> Keyed<T> {
     }
 }
 
-/// A counter per key (`SimpleCounterSet`).
+/// One counter per key, like ZooKeeper's `SimpleCounterSet`.
 pub struct CounterSet {
     table: Keyed<Counter>,
 }
@@ -90,12 +99,12 @@ impl Default for CounterSet {
 }
 
 impl CounterSet {
-    /// Counts `n` more under `key`.
+    /// Increments the counter for `key` by `n`.
     pub fn add(&self, key: &str, n: u64) {
         self.table.entry(key, Counter::alone).add(n);
     }
 
-    /// All keys with their counters, sorted by key.
+    /// Returns all keys with their counters, sorted by key.
     pub fn all(&self) -> Vec<(&str, &Counter)> {
         self.table.all()
     }
@@ -105,7 +114,7 @@ impl CounterSet {
     }
 }
 
-/// A summary per key (`AvgMinMaxCounterSet`, `AvgMinMaxPercentileCounterSet`).
+/// One summary per key, like ZooKeeper's `AvgMinMaxCounterSet` and `AvgMinMaxPercentileCounterSet`.
 pub struct SummarySet {
     table: Keyed<Summary>,
     detail: Detail,
@@ -117,7 +126,8 @@ impl SummarySet {
         Self { table: Keyed::new(), detail, quantiles }
     }
 
-    /// The summary of `key`; a caller that records often keeps it.
+    /// Returns the summary for `key`, and creates it if necessary. A caller that records often can keep the
+    /// reference to avoid repeated lookups.
     #[inline]
     pub fn entry(&self, key: &str) -> &Summary {
         self.table.entry(key, || Summary::alone(self.detail, self.quantiles))
@@ -129,13 +139,13 @@ impl SummarySet {
         self.entry(key).record(value);
     }
 
-    /// Records `value` under `key`, so many times.
+    /// Records `times` occurrences of `value` under `key`.
     #[inline]
     pub fn record_many(&self, key: &str, value: i64, times: usize) {
         self.entry(key).record_many(value, times);
     }
 
-    /// All keys with their summaries, sorted by key.
+    /// Returns all keys with their summaries, sorted by key.
     pub fn all(&self) -> Vec<(&str, &Summary)> {
         self.table.all()
     }
@@ -145,8 +155,8 @@ impl SummarySet {
     }
 }
 
-/// The key of the `_per_namespace` metrics: the first component of `path`
-/// (`PathUtils.getTopNamespace`); none for the root.
+/// Returns the first component of `path`, or `None` for the root. This is the key of the `*_per_namespace`
+/// metrics, as in ZooKeeper's `PathUtils.getTopNamespace`.
 #[inline]
 pub fn top_namespace(path: &str) -> Option<&str> {
     let rest = path.strip_prefix('/')?;

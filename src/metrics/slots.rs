@@ -1,18 +1,20 @@
-//! Where the numbers live: one block of cells per thread, summed when read.
+//! Per-thread storage for counters and summaries.
 //!
-//! A thread that counts owns a slot, process-wide, for as long as it lives. In
-//! every [`Pool`] its slot has a block of cells that no other thread writes, so
-//! counting is a plain load and store in the thread's own cache lines: no lock,
-//! no locked instruction, no line that travels between cores. Threads beyond
-//! [`METRIC_THREAD_SLOTS`](crate::limits::METRIC_THREAD_SLOTS) share slot 0 and
-//! count there with atomic additions.
+//! A [`Pool`] is an array of 64-bit *cells* and a number of histograms. It keeps a separate copy of them,
+//! called a *block*, for each thread that records values, and a reader combines the copies.
+//!
+//! When a thread records its first value, it claims a process-wide *slot* number, which it keeps until it
+//! exits. The slot selects the thread's block in every pool. No other thread writes to that block, so
+//! recording is a plain load and store. It needs no lock and no atomic read-modify-write, and cache lines do
+//! not bounce between cores. Once all [`METRIC_THREAD_SLOTS`] slots are claimed, further threads share slot 0
+//! and use atomic read-modify-write operations on it.
 //!
 //! # Invariants
 //!
-//! * Only the owner of a slot stores into its blocks; readers only load.
-//! * A block whose generation is not the pool's is empty: resetting a pool is
-//!   one increment, and each owner clears its own block at its next sample.
-//! * A zero cell means "nothing recorded", for every use of a cell.
+//! * Only the owner of a slot writes to its blocks. Other threads only read them.
+//! * A block whose generation differs from the pool's is treated as empty. Resetting a pool therefore only
+//!   increments its generation, and each owner clears its block when it next records a value.
+//! * In every use of a cell, zero means that nothing has been recorded.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -22,16 +24,16 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use super::histogram::Histogram;
 use crate::limits::METRIC_THREAD_SLOTS;
 
-/// Slots of a pool: those owned by one thread each, and slot 0.
+/// Total number of slots: those that threads own exclusively, plus the shared slot.
 const SLOTS: usize = METRIC_THREAD_SLOTS + 1;
-/// The slot of all threads that own none.
+/// The slot that is shared by all threads that could not claim their own.
 const SHARED: usize = 0;
-/// A thread that has not counted yet.
+/// The value of `CURRENT` on a thread that has not recorded anything yet.
 const UNCLAIMED: usize = usize::MAX;
-/// Cells of one cache line.
+/// Number of cells in one cache line.
 const LINE: usize = 8;
 
-/// Slots in use by living threads; bit `n` is slot `n + 1`.
+/// A bitmap of the slots that running threads own. Bit `n` represents slot `n + 1`.
 static CLAIMED: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
@@ -39,7 +41,8 @@ thread_local! {
     static GUARD: Guard = const { Guard { slot: Cell::new(SHARED) } };
 }
 
-/// Gives the slot back when its thread ends.
+/// Releases a thread's slot when the thread exits. The blocks keep their values, and the next thread that
+/// claims the slot continues to add to them.
 struct Guard {
     slot: Cell<usize>,
 }
@@ -48,19 +51,23 @@ impl Drop for Guard {
     fn drop(&mut self) {
         let slot = self.slot.get();
         if slot != SHARED {
+            // Other thread-local destructors may still record values. Redirect them to the shared slot before
+            // another thread can claim this one.
             let _ = CURRENT.try_with(|c| c.set(SHARED));
+            // `Release` makes this thread's writes to its blocks visible to the slot's next owner.
             CLAIMED.fetch_and(!(1 << (slot - 1)), Release);
         }
     }
 }
 
-/// The slot of this thread, claimed at its first sample.
+/// Returns the calling thread's slot, and claims one on first use.
 #[inline]
 fn current() -> usize {
     let slot = CURRENT.with(Cell::get);
     if slot == UNCLAIMED { claim() } else { slot }
 }
 
+/// Claims the lowest free slot for the calling thread. Returns the shared slot if none is free.
 #[cold]
 fn claim() -> usize {
     let mut claimed = CLAIMED.load(Relaxed);
@@ -74,7 +81,8 @@ fn claim() -> usize {
             Err(now) => claimed = now,
         }
     };
-    // A thread whose locals are already going keeps to the shared slot.
+    // If the thread is already destroying its thread-locals, the guard is unavailable and could never release
+    // the slot. Release it right away and use the shared slot instead.
     let guarded = slot == SHARED || GUARD.try_with(|g| g.slot.set(slot)).is_ok();
     if guarded {
         CURRENT.with(|c| c.set(slot));
@@ -85,14 +93,15 @@ fn claim() -> usize {
     }
 }
 
-/// One cache line of cells, so that no two threads share one.
+/// The cells in one cache line. The alignment prevents false sharing between threads.
 #[repr(align(64))]
 #[derive(Default)]
 struct Line([AtomicU64; LINE]);
 
-/// The cells and histograms of one slot.
+/// One slot's copy of the cells and histograms of a pool.
 #[repr(align(128))]
 struct Block {
+    /// The generation of the pool in which the block was last cleared.
     generation: AtomicU64,
     lines: Box<[Line]>,
     histograms: Box<[OnceLock<Box<Histogram>>]>,
@@ -122,8 +131,9 @@ impl Block {
     }
 }
 
-/// A set of cells and histograms, addressed by index, one copy per thread.
+/// A fixed number of cells and histograms, addressed by index, with one copy per thread.
 pub(super) struct Pool {
+    /// Incremented by each reset.
     generation: AtomicU64,
     cells: usize,
     histograms: usize,
@@ -133,8 +143,8 @@ pub(super) struct Pool {
 }
 
 impl Pool {
-    /// A pool of `cells` cells and `histograms` histograms, all empty. Blocks
-    /// are allocated when a thread first counts.
+    /// Creates a pool with `cells` cells and `histograms` histograms, all empty. A thread's block is
+    /// allocated when that thread first records a value.
     pub(super) fn new(cells: usize, histograms: usize) -> Self {
         Self {
             generation: AtomicU64::new(1),
@@ -146,23 +156,24 @@ impl Pool {
         }
     }
 
-    /// Reserves `count` neighbouring cells; the index of the first. Only while
-    /// the pool is being laid out.
+    /// Reserves `count` consecutive cells and returns the index of the first. Call this only while creating
+    /// the pool's metrics.
     pub(super) fn take_cells(&self, count: usize) -> usize {
         self.taken_cells.fetch_add(count, Relaxed)
     }
 
-    /// Reserves one histogram.
+    /// Reserves one histogram and returns its index.
     pub(super) fn take_histogram(&self) -> usize {
         self.taken_histograms.fetch_add(1, Relaxed)
     }
 
-    /// True when what was reserved is what the pool was made for.
+    /// Returns whether exactly as many cells and histograms have been reserved as the pool was created with.
     pub(super) fn is_laid_out(&self) -> bool {
         self.taken_cells.load(Relaxed) == self.cells && self.taken_histograms.load(Relaxed) == self.histograms
     }
 
-    /// The block of this thread, cleared if the pool was reset since.
+    /// Returns a writer for the calling thread's block. The block is cleared first if the pool has been reset
+    /// since it was last used.
     #[inline]
     pub(super) fn writer(&self) -> Option<Writer<'_>> {
         let slot = current();
@@ -184,6 +195,8 @@ impl Pool {
         slot.get_or_init(|| Box::new(Block::new(self.cells, self.histograms, generation)))
     }
 
+    /// Returns the blocks of the current generation. Older blocks hold values from before a reset and are
+    /// skipped.
     fn blocks(&self) -> impl Iterator<Item = &Block> {
         let generation = self.generation.load(Relaxed);
         self.slots
@@ -193,19 +206,19 @@ impl Pool {
             .filter(move |block| block.generation.load(Acquire) == generation)
     }
 
-    /// The cell `at` of all threads, added up (wrapping).
+    /// Returns the wrapping sum of cell `at` over all threads.
     pub(super) fn sum(&self, at: usize) -> u64 {
         self.blocks()
             .filter_map(|block| block.cell(at))
             .fold(0, |sum, cell| sum.wrapping_add(cell.load(Relaxed)))
     }
 
-    /// The largest cell `at` of all threads; 0 when none was raised.
+    /// Returns the maximum of cell `at` over all threads, or 0 if nothing has been recorded in it.
     pub(super) fn max(&self, at: usize) -> u64 {
         self.blocks().filter_map(|block| block.cell(at)).map(|cell| cell.load(Relaxed)).max().unwrap_or(0)
     }
 
-    /// Adds histogram `at` of all threads into `into`.
+    /// Adds every thread's copy of histogram `at` to `into`.
     pub(super) fn merge(&self, at: usize, into: &mut super::histogram::Counts) {
         for block in self.blocks() {
             if let Some(histogram) = block.histograms.get(at).and_then(OnceLock::get) {
@@ -214,36 +227,41 @@ impl Pool {
         }
     }
 
-    /// Forgets everything recorded so far. Samples recorded at the same moment
-    /// may be forgotten or kept.
+    /// Discards everything that has been recorded. Values that are recorded concurrently may be kept or lost.
     pub(super) fn reset(&self) {
         self.generation.fetch_add(1, Relaxed);
     }
 }
 
-/// Clears a block that belongs to an earlier generation.
+/// Clears a block from an earlier generation and moves it to the current one.
 #[cold]
 fn renew(block: &Block, generation: u64, shared: bool) {
     if shared {
+        // Several threads may notice the reset at the same time, and a thread clears the block only if its
+        // exchange succeeds. Values that other threads record during the clear may be lost, which
+        // `Pool::reset` permits.
         let old = block.generation.load(Relaxed);
         let won = block.generation.compare_exchange(old, generation, AcqRel, Relaxed);
         if won.is_ok() {
             block.clear();
         }
     } else {
+        // Clear the block before publishing the new generation, so that readers never include the old values.
         block.clear();
         block.generation.store(generation, Release);
     }
 }
 
-/// The cells of the calling thread.
+/// Write access to the calling thread's block.
 pub(super) struct Writer<'a> {
     block: &'a Block,
+    /// Whether the calling thread is the block's only writer. If it is, a plain load and store can replace an
+    /// atomic read-modify-write.
     owned: bool,
 }
 
 impl Writer<'_> {
-    /// Adds `value` (wrapping) to cell `at`.
+    /// Adds `value` to cell `at`, wrapping around on overflow.
     #[inline]
     pub(super) fn add(&self, at: usize, value: u64) {
         let Some(cell) = self.block.cell(at) else {
@@ -256,7 +274,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Raises cell `at` to `value` if that is more.
+    /// Sets cell `at` to `value` if `value` is greater than its current content.
     #[inline]
     pub(super) fn raise(&self, at: usize, value: u64) {
         let Some(cell) = self.block.cell(at) else {
@@ -271,7 +289,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Counts `value` in histogram `at`, so many times.
+    /// Records `times` occurrences of `value` in histogram `at`.
     #[inline]
     pub(super) fn observe(&self, at: usize, value: i64, times: u64) {
         if let Some(histogram) = self.block.histograms.get(at) {

@@ -1,9 +1,12 @@
-//! Operations that took long: the last ones with who and what, and how many of each kind.
+//! Tracks slow requests: it keeps the details of the most recent ones, and counts all of them by operation
+//! and stage.
+//!
+//! Requests that finish within the threshold never reach this module, so its lock is not on the fast path.
 //!
 //! # Invariants
 //!
-//! * The list is bounded, and so is every text in it; it holds no data of znodes.
-//! * Nothing here is touched by an operation that was fast enough.
+//! * The number of entries and the length of each string in them are bounded.
+//! * An entry never contains znode data.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -14,41 +17,41 @@ use super::sets::CounterSet;
 use super::top::cut;
 use crate::limits::{SLOW_KEPT, SLOW_TEXT};
 
-/// The name of the counter; labels `operation` and `stage`.
+/// The name of the counter, which has the labels `operation` and `stage`.
 pub const NAME: &str = "oxkeeper_slow_operations";
 
-/// An operation that took longer than `slow.operations.thresholdMs`.
+/// A request that took longer than `slow.operations.thresholdMs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slow {
-    /// When it was answered, ms since 1970.
+    /// When the request was answered, in milliseconds since the Unix epoch.
     pub at_ms: i64,
     pub session: i64,
-    /// From where it came.
+    /// The client's address.
     pub peer: SocketAddr,
-    /// Who: the principal, where there is a login.
+    /// The client's principal, if it has authenticated with SASL.
     pub principal: Option<String>,
-    /// What.
+    /// The name of the operation.
     pub operation: &'static str,
-    /// On this path, cut to a bound.
+    /// The path in the request. It is truncated to `SLOW_TEXT` bytes when the entry is stored.
     pub path: String,
-    /// From its frame to its reply, ms.
+    /// The time from receiving the request to replying, in milliseconds.
     pub took_ms: u64,
-    /// Where most of the time went.
+    /// The processing stage that took the most time.
     pub stage: &'static str,
 }
 
-/// The last slow operations, and counts.
+/// The most recent slow requests and the counts of all slow requests.
 #[derive(Default)]
 pub struct SlowOperations {
     kept: Mutex<VecDeque<Slow>>,
     counts: CounterSet,
 }
 
-/// Between operation and stage in the keys of the counts.
+/// The separator between the operation and the stage in the keys of `counts`.
 const BETWEEN: char = ' ';
 
 impl SlowOperations {
-    /// Keeps one.
+    /// Counts a slow request and stores its details. The oldest entry is dropped if the list is full.
     pub fn add(&self, mut slow: Slow) {
         self.counts.add(&format!("{}{BETWEEN}{}", slow.operation, slow.stage), 1);
         slow.path = cut(&slow.path, SLOW_TEXT).to_owned();
@@ -60,12 +63,12 @@ impl SlowOperations {
         kept.push_back(slow);
     }
 
-    /// The last ones, oldest first.
+    /// Returns the most recent slow requests, oldest first.
     pub fn kept(&self) -> Vec<Slow> {
         self.kept.lock().iter().cloned().collect()
     }
 
-    /// How many, by operation and stage.
+    /// Returns the number of slow requests for each combination of operation and stage.
     pub fn counts(&self) -> Vec<(String, String, u64)> {
         let pair = |(key, count): (&str, &super::Counter)| {
             let (operation, stage) = key.split_once(BETWEEN).unwrap_or((key, ""));

@@ -1,18 +1,17 @@
-//! How long requests stay in each stage of their way: histograms of our own.
+//! Histograms of the time that requests spend in each processing stage.
 //!
-//! | stage | from | to |
+//! | stage | starts when | ends when |
 //! |---|---|---|
-//! | queue | the frame was read | the core has it |
-//! | admit | the core begins with its batch | its transaction is made |
-//! | fsync | the append of its batch begins | it is durable |
-//! | quorum | it is durable on the leader | a quorum has it |
-//! | apply | everything committed begins to be applied | its change shows, its reply waits |
-//! | reply | its reply waits | it is handed to the socket by the core |
+//! | `queue` | the request is read from the socket | the core loop takes it |
+//! | `admit` | the core loop starts on its batch | its transaction has been created |
+//! | `fsync` | its batch starts to be appended to the log | the batch is durable |
+//! | `quorum` | it is durable on the leader | a quorum has acknowledged it |
+//! | `apply` | the core loop starts to apply commits | its change is visible and its reply is queued |
+//! | `reply` | its reply is queued | the core loop has written the reply to the socket |
 //!
-//! # Invariants
-//!
-//! * Batches are measured, requests share their batch's time: one look at the clock a batch and stage.
-//! * The series are in the exposition only, under a name that ZooKeeper does not use.
+//! To keep the overhead low, the clock is read once per batch and stage, and the time of each request is
+//! derived from that of its batch. ZooKeeper has no such metric. It appears only in a Prometheus scrape, not
+//! in `mntr`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,10 +19,10 @@ use std::time::Duration;
 use super::kinds::{Detail, SUMMARY_CELLS, Summary};
 use super::slots::Pool;
 
-/// The name of the series; label `stage`.
+/// The name of the metric, which has the label `stage`.
 pub const NAME: &str = "oxkeeper_stage_seconds";
 
-/// Upper bounds of the printed buckets, microseconds: 32 us to 8.4 s, each twice the one before.
+/// The upper bounds of the exported buckets, in microseconds. They double from 32 µs up to about 8.4 s.
 pub const BOUNDS: [u64; 19] = {
     let mut bounds = [32; 19];
     let mut at = 1;
@@ -34,27 +33,28 @@ pub const BOUNDS: [u64; 19] = {
     bounds
 };
 
-/// One stage, in microseconds.
+/// The histogram of one stage.
 pub struct Stage {
-    /// What was recorded.
+    /// The recorded durations, in microseconds.
     pub summary: Summary,
 }
 
 impl Stage {
-    /// So many requests stayed `took` each.
+    /// Records that each of `requests` requests spent `took` in this stage.
     #[inline]
     pub fn record_many(&self, took: Duration, requests: usize) {
         self.summary.record_many(i64::try_from(took.as_micros()).unwrap_or(i64::MAX), requests);
     }
 
-    /// So many requests stayed `took` together.
+    /// Records that a batch of `requests` requests spent `took` in this stage in total. Each request is
+    /// recorded with an equal share.
     #[inline]
     pub fn record_share(&self, took: Duration, requests: usize) {
         let share = u32::try_from(requests.max(1)).unwrap_or(u32::MAX);
         self.record_many(took / share, requests);
     }
 
-    /// A request stayed so many nanoseconds.
+    /// Records that one request spent `nanos` nanoseconds in this stage.
     #[inline]
     pub fn record_ns(&self, nanos: u64) {
         self.record_many(Duration::from_nanos(nanos), 1);
@@ -63,7 +63,7 @@ impl Stage {
 
 macro_rules! stages {
     ($($name:ident $is:literal;)*) => {
-        /// All stages.
+        /// The histograms of all stages.
         pub struct Stages {
             $(#[doc = $is] pub $name: Stage,)*
         }
@@ -77,7 +77,7 @@ macro_rules! stages {
         }
 
         impl Stages {
-            /// All stages by name, in the order of a request's way.
+            /// Returns each stage with its name, in processing order.
             pub fn all(&self) -> Vec<(&'static str, &Stage)> {
                 vec![$((stringify!($name), &self.$name),)*]
             }
@@ -86,12 +86,12 @@ macro_rules! stages {
 }
 
 stages! {
-    queue "From the frame to the core.";
-    admit "From the core to the transaction.";
-    fsync "From the append to the proof that it is durable.";
-    quorum "From the leader's own proof to that of a quorum.";
-    apply "From the commit to the change and the reply that waits.";
-    reply "From the reply that waits to the socket, where the core sends it.";
+    queue "Time from reading a request until the core loop takes it.";
+    admit "Time that the core loop needs to turn a request into a transaction.";
+    fsync "Time from the start of the log append until the transaction is durable.";
+    quorum "Time from being durable on the leader until a quorum has acknowledged the transaction.";
+    apply "Time to apply a committed transaction and queue its reply.";
+    reply "Time to write a queued reply to the socket, if the core loop writes it.";
 }
 
 #[cfg(test)]

@@ -1,9 +1,7 @@
-//! The numbers of `srvr` and `stat` (`ServerStats`, `BufferStats`).
+//! The statistics that `srvr` and `stat` print, modeled on ZooKeeper's `ServerStats` and `BufferStats`.
 //!
-//! # Invariants
-//!
-//! * `srst` resets packets, latency, and sizes of replies and proposals; the other counts live as
-//!   long as the server, as in ZooKeeper.
+//! As in ZooKeeper, `srst` resets the packet counts, the latencies, and the sizes of replies and proposals.
+//! The other counts are never reset.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
@@ -12,7 +10,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::kinds::{Counter, Detail, SUMMARY_CELLS, Summary};
 use super::slots::Pool;
 
-/// Last, smallest and largest size of a buffer; -1 before the first.
+/// Tracks the last, the smallest and the largest size of a kind of message. All three are -1 until a size is
+/// recorded.
 #[derive(Debug)]
 pub struct BufferStats {
     last: AtomicI64,
@@ -20,7 +19,7 @@ pub struct BufferStats {
     max: AtomicI64,
 }
 
-/// What ZooKeeper prints before the first buffer.
+/// The value that ZooKeeper prints if no size has been recorded.
 const NONE: i64 = -1;
 
 impl Default for BufferStats {
@@ -30,8 +29,10 @@ impl Default for BufferStats {
 }
 
 impl BufferStats {
-    /// Records the size of one buffer. Stores only what changes, so that equal
-    /// sizes from many threads do not fight for a cache line.
+    /// Records the size of one message.
+    ///
+    /// A value is written only if it changes, so that threads that record equal sizes do not contend for the
+    /// cache line.
     #[inline]
     pub fn record(&self, size: usize) {
         let size = i64::try_from(size).unwrap_or(i64::MAX);
@@ -47,13 +48,15 @@ impl BufferStats {
         }
     }
 
+    /// Lowers the minimum to `size`. `fetch_min` cannot be used, because the placeholder -1 is less than
+    /// every size.
     #[cold]
     fn lower(&self, size: i64) {
         let lower = |now| (now == NONE || size < now).then_some(size);
         let _ = self.min.fetch_update(Relaxed, Relaxed, lower);
     }
 
-    /// (last, min, max).
+    /// Returns the current sizes.
     pub fn read(&self) -> BufferSizes {
         BufferSizes {
             last: self.last.load(Relaxed),
@@ -62,7 +65,7 @@ impl BufferStats {
         }
     }
 
-    /// Forgets all sizes.
+    /// Resets all three sizes to -1.
     pub fn reset(&self) {
         for size in [&self.last, &self.min, &self.max] {
             size.store(NONE, Relaxed);
@@ -70,14 +73,14 @@ impl BufferStats {
     }
 }
 
-/// Sizes in bytes, -1 before the first.
+/// The values of a [`BufferStats`], in bytes. Each is -1 if no size has been recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BufferSizes {
-    /// The last one.
+    /// The most recent size.
     pub last: i64,
-    /// The smallest one.
+    /// The smallest size.
     pub min: i64,
-    /// The largest one.
+    /// The largest size.
     pub max: i64,
 }
 
@@ -87,40 +90,40 @@ impl std::fmt::Display for BufferSizes {
     }
 }
 
-/// What the server counts for `srvr`, `stat` and the gauges.
+/// The statistics that are reported by `srvr`, `stat` and some of the gauges.
 pub struct ServerStats {
-    /// Frames and four-letter words received from clients.
+    /// Number of frames and four-letter words received from clients.
     pub packets_received: Counter,
-    /// Replies and events sent to clients.
+    /// Number of replies and watch events sent to clients.
     pub packets_sent: Counter,
-    /// Milliseconds from frame to reply, reads and writes.
+    /// The time from receiving a read or write request to replying, in milliseconds.
     pub request_latency: Summary,
-    /// Sizes of replies to clients.
+    /// The sizes of replies to clients.
     pub client_responses: BufferStats,
-    /// Sizes of proposals, on a leader (`proposalStats`).
+    /// The sizes of the proposals that this server made as leader (ZooKeeper's `proposalStats`).
     pub proposals: BufferStats,
-    /// Syncs of the log that took longer than `fsync.warningthresholdms`.
+    /// Number of log syncs that took longer than `fsync.warningthresholdms`.
     pub fsync_threshold_exceeded: LifelongCount,
-    /// TLS client authentications that failed.
+    /// Number of failed TLS handshakes with clients.
     pub auth_failed: LifelongCount,
-    /// Plain connections from other machines while TLS is expected.
+    /// Number of plaintext connections from remote addresses to a server that has TLS configured.
     pub non_mtls_remote_connections: LifelongCount,
-    /// Plain connections from this machine while TLS is expected.
+    /// Number of plaintext connections from loopback addresses to a server that has TLS configured.
     pub non_mtls_local_connections: LifelongCount,
     pool: Arc<Pool>,
 }
 
-/// A rare event, counted as long as the server lives.
+/// A counter for rare events that `srst` does not reset.
 #[derive(Debug, Default)]
 pub struct LifelongCount(AtomicI64);
 
 impl LifelongCount {
-    /// Counts one more.
+    /// Increments the counter by one.
     pub fn inc(&self) {
         self.0.fetch_add(1, Relaxed);
     }
 
-    /// What was counted since the start.
+    /// Returns the count since the server started.
     pub fn get(&self) -> i64 {
         self.0.load(Relaxed)
     }
@@ -145,7 +148,7 @@ impl Default for ServerStats {
 }
 
 impl ServerStats {
-    /// What `srst` resets of these numbers.
+    /// Resets the packet counts, the latencies, and the sizes of replies and proposals, for `srst`.
     pub fn reset(&self) {
         self.pool.reset();
         self.client_responses.reset();

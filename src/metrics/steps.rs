@@ -1,13 +1,14 @@
-//! The steps that a server's life depends on, and the longest one of each kind.
+//! Tracks the longest step of each kind on the server's latency-critical threads.
 //!
-//! A step is work in one piece on a thread that others need to go on: the core, the disk thread, a link between
-//! members. None may take longer than 10 ms, whatever clients hold or ask for. This is the list of what that covers.
+//! A *step* is an uninterrupted piece of work on a thread that clients and other members wait for: the core
+//! loop, the disk thread, or the thread of a link between members. No step should take longer than 10 ms,
+//! regardless of how much data clients store or request. [`Step`] lists the kinds of work to which this goal
+//! applies. A step that takes far too long is logged, with a separate rate limit for each kind.
 //!
-//! # Invariants
-//!
-//! * A short step costs a few comparisons. A thread's processor time is read once a millisecond and after a longer step,
-//!   so the figure is up to a millisecond too high, and never too low.
-//! * A step that took too long is named in the log, each kind once in a while.
+//! Measuring a short step costs only a few comparisons. Reading a thread's CPU time needs a system call, so
+//! it is read at most once per millisecond when steps start, and at the end of a step only if the step took
+//! longer than that. The reported CPU time can therefore be up to a millisecond too high, but it is never too
+//! low.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,11 +20,12 @@ use crate::limits::{STEP_WARNING_EVERY_MS, STEP_WARNING_MS};
 use crate::os::clock;
 use crate::types::{Instant, OnceEvery};
 
-/// The name of the series; label `step`.
+/// The name of the metric for the elapsed time, which has the label `step`.
 pub const NAME: &str = "oxkeeper_longest_step_seconds";
-/// The same in processor time.
+/// The name of the metric for the CPU time, which has the label `step`.
 pub const CPU_NAME: &str = "oxkeeper_longest_step_cpu_seconds";
 
+/// How long a reading of the thread's CPU time is reused.
 const CPU_READ_EVERY: Duration = Duration::from_millis(1);
 
 macro_rules! steps {
@@ -35,10 +37,10 @@ macro_rules! steps {
         }
 
         impl Step {
-            /// All kinds.
+            /// All kinds of step.
             pub const ALL: &[Step] = &[$(Step::$step,)*];
 
-            /// As metric and log line write it.
+            /// Returns the name that is used in the metric's label and in log messages.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Step::$step => $name,)*
@@ -51,25 +53,29 @@ macro_rules! steps {
 }
 
 steps! {
-    CoreMessages "core_messages" "The core takes messages, up to its budget.";
-    CoreTimeouts "core_timeouts" "The core does what is due: sessions that end, containers and znodes that expire, elections.";
-    CoreOutputs "core_outputs" "The core hands on what came of that: packets, disk operations, replies.";
-    DiskAppend "disk_append" "The disk thread, or an idle core in its place, writes transactions; without the syncs.";
-    DiskSync "disk_sync" "The syncs of one batch: the disk's time.";
-    DiskOther "disk_other" "The disk thread does anything else: epochs, look-ups in the log, truncation, installation, purges.";
-    LinkPackets "link_packets" "The thread of a link hands packets of another member to the core, and runs the core if it is idle.";
+    CoreMessages "core_messages" "The core loop processes incoming messages, up to its budget for one turn.";
+    CoreTimeouts "core_timeouts" "The core loop handles timers: session expiry, container and TTL expiry, and elections.";
+    CoreOutputs "core_outputs" "The core loop dispatches its outputs: packets, disk operations and replies.";
+    DiskAppend "disk_append" "The disk thread, or an idle core loop in its place, writes transactions to the log. Syncs are \
+         not included.";
+    DiskSync "disk_sync" "The disk syncs one batch. This measures the device, not the server.";
+    DiskOther "disk_other" "The disk thread does other work: writing epochs, log lookups, truncation, installing a \
+         snapshot, and purges.";
+    LinkPackets "link_packets" "A link's thread passes another member's packets to the core loop, and runs the core loop \
+         itself if that is idle.";
 }
 
-/// When a step began. It ends on the same thread.
+/// The start of a step. The step must end on the same thread, because CPU time is measured per thread.
 #[derive(Debug, Clone, Copy)]
 pub struct StepStart {
-    /// On the monotonic clock.
+    /// The start time on the monotonic clock.
     pub at: Instant,
+    /// The thread's CPU time, read at most `CPU_READ_EVERY` before the start.
     worked: Instant,
 }
 
 impl StepStart {
-    /// A step begins now.
+    /// Starts a step. `at` is the current time.
     #[inline]
     pub fn new(at: Instant) -> StepStart {
         thread_local! {
@@ -81,11 +87,14 @@ impl StepStart {
         StepStart { at, ..READ.get() }
     }
 
+    /// Returns the CPU time of a step that ends now and lasted for `took`. For a short step, `took` itself
+    /// serves as an upper bound, which saves a system call.
     fn cpu(self, took: Duration) -> Duration {
         if took > CPU_READ_EVERY { clock::worked().since(self.worked).min(took) } else { took }
     }
 }
 
+/// The longest duration recorded so far, in nanoseconds.
 #[derive(Debug, Default)]
 struct Longest(AtomicU64);
 
@@ -93,6 +102,7 @@ impl Longest {
     #[inline]
     fn record(&self, took: Duration) {
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+        // A new maximum is rare, so check with a plain load before using an atomic read-modify-write.
         if nanos > self.0.load(Ordering::Relaxed) {
             self.0.fetch_max(nanos, Ordering::Relaxed);
         }
@@ -103,6 +113,7 @@ impl Longest {
     }
 }
 
+/// The maxima and the log rate limit for one kind of step.
 #[derive(Debug, Default)]
 struct Kind {
     took: Longest,
@@ -115,7 +126,7 @@ struct Kind {
 pub struct Steps([Kind; KINDS]);
 
 impl Steps {
-    /// A step took so long.
+    /// Records a step that started at `start` and lasted for `took`. Logs a warning if it took far too long.
     #[inline]
     pub fn record(&self, step: Step, start: StepStart, took: Duration) {
         let (kind, cpu) = (&self.0[step as usize], start.cpu(took));
@@ -126,7 +137,8 @@ impl Steps {
         }
     }
 
-    /// The syncs of a step took so long. The log tells of that by `fsync.warningthresholdms`.
+    /// Records how long a step waited for disk syncs. This logs nothing, because `fsync.warningthresholdms`
+    /// already controls the warning about slow syncs.
     pub fn record_sync(&self, waited: Duration) {
         self.0[Step::DiskSync as usize].took.record(waited);
     }
@@ -138,22 +150,23 @@ impl Steps {
                 [took, cpu].map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
             warn!(
                 step = step.name(),
-                took_ms, cpu_ms, "a step took too long: other members and clients waited for it"
+                took_ms, cpu_ms, "a single piece of work took too long and delayed clients and other members"
             );
         }
     }
 
-    /// Is this kind of step named in the log now?
+    /// Returns whether the rate limit allows a warning for this kind of step now. If it does, further
+    /// warnings are suppressed for `STEP_WARNING_EVERY_MS`.
     fn is_named(&self, step: Step, now: Instant) -> bool {
         self.0[step as usize].named_again.passes(now, STEP_WARNING_EVERY_MS)
     }
 
-    /// The longest step of a kind since the start.
+    /// Returns the duration of the longest step of this kind since the server started.
     pub fn longest(&self, step: Step) -> Duration {
         self.0[step as usize].took.get()
     }
 
-    /// The most processor time that one has used.
+    /// Returns the highest CPU time that a step of this kind has used since the server started.
     pub fn longest_cpu(&self, step: Step) -> Duration {
         self.0[step as usize].cpu.get()
     }
@@ -191,7 +204,7 @@ mod tests {
         let (steps, at) = (Steps::default(), Instant::from_millis);
         let named = |step, ms| steps.is_named(step, at(ms));
         assert!(named(Step::DiskOther, 5) && !named(Step::DiskOther, 6));
-        assert!(named(Step::CoreMessages, 6), "one kind does not hide another");
+        assert!(named(Step::CoreMessages, 6), "a warning for one kind must not suppress warnings for another");
         assert!(
             !named(Step::DiskOther, 4 + STEP_WARNING_EVERY_MS)
                 && named(Step::DiskOther, 5 + STEP_WARNING_EVERY_MS)

@@ -1,13 +1,14 @@
-//! The one table of recorded metrics: name, kind and meaning stand here once.
+//! The table of ZooKeeper's counters and summaries, from which the [`Metrics`] struct is generated.
 //!
-//! The order is the one in which a standalone ZooKeeper 3.9.5 prints `mntr`
-//! (there an accident of hashing, here a habit that makes texts comparable).
+//! Each metric's name, kind and description are defined only here. The rows are in the order in which a
+//! standalone ZooKeeper 3.9.5 prints them in `mntr`. That order is an accident of Java's hashing, but keeping
+//! it makes the two outputs easy to compare.
 //!
 //! # Invariants
 //!
-//! * Names are ZooKeeper's; each name appears in one table only: here, in
-//!   [`super::gauges`], or in [`super::absent`].
-//! * The pools are exactly as large as the table asks for.
+//! * All names are ZooKeeper's, and each appears in exactly one table: this one, the one in
+//!   [`super::gauges`], or the list of missing metrics in [`super::absent`].
+//! * The pool has exactly as many cells and histograms as the metrics in the table need.
 
 use std::sync::Arc;
 
@@ -25,48 +26,46 @@ use super::steps::Steps;
 use super::tls::TlsCounts;
 use super::top::Top;
 
-/// What a metric is.
+/// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Only grows.
+    /// A monotonically increasing count.
     Counter,
-    /// A counter per key.
+    /// One counter per key.
     CounterSet,
-    /// A distribution.
+    /// A distribution of values.
     Summary(Detail),
-    /// A distribution per key.
+    /// One distribution per key.
     SummarySet(Detail),
-    /// Read when asked for.
+    /// A value that is read from the server's state when the metrics are requested.
     Gauge,
-    /// A gauge per key.
+    /// One gauge per key.
     GaugeSet,
 }
 
-/// A line of the table.
+/// The name, type and description of one of ZooKeeper's metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Row {
-    /// The name, as in ZooKeeper.
+    /// The metric's name in ZooKeeper.
     pub name: &'static str,
-    /// What it is.
     pub kind: Kind,
-    /// What it tells, with its unit.
+    /// A description of the metric, including its unit. It appears in `docs/metrics.md`.
     pub meaning: &'static str,
 }
 
-/// Who prints the metrics (`metricsProvider.className`).
+/// The ZooKeeper metrics provider whose behavior is emulated (`metricsProvider.className`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Provider {
-    /// `DefaultMetricsProvider`: `mntr` prints means and percentiles; `srst`
-    /// resets everything.
+    /// `DefaultMetricsProvider`: `mntr` prints means and percentiles, and `srst` resets the metrics.
     #[default]
     Default,
-    /// `PrometheusMetricsProvider`: every summary has quantiles; `srst` leaves
-    /// the metrics alone.
+    /// `PrometheusMetricsProvider`: every summary has quantiles, and `srst` does not reset the metrics.
     Prometheus,
-    /// `NullMetricsProvider`: nothing is shown. What is counted anyway is not even reset.
+    /// `NullMetricsProvider`: the metrics are still recorded, but they are never printed or reset.
     Null,
 }
 
+/// Counts its arguments at compile time.
 macro_rules! count {
     ($($name:ident)*) => { 0usize $(+ { let _ = stringify!($name); 1 })* };
 }
@@ -80,7 +79,8 @@ macro_rules! metrics {
         basic_sets { $($basics:ident: $basics_are:literal,)* }
         advanced_sets { $($advanceds:ident: $advanceds_are:literal,)* }
     ) => {
-        /// All recorded metrics, a field each, named as in ZooKeeper.
+        /// All metrics that the server records. ZooKeeper's counters and summaries each have a field with the
+        /// name of the metric.
         pub struct Metrics {
             $(#[doc = $counter_is] pub $counter: Counter,)*
             $(#[doc = $counters_are] pub $counters: CounterSet,)*
@@ -88,33 +88,33 @@ macro_rules! metrics {
             $(#[doc = $advanced_is] pub $advanced: Summary,)*
             $(#[doc = $basics_are] pub $basics: SummarySet,)*
             $(#[doc = $advanceds_are] pub $advanceds: SummarySet,)*
-            /// The numbers of `srvr` (`ServerStats`).
+            /// The statistics that `srvr` prints.
             pub stats: ServerStats,
-            /// Decisions by operation and outcome.
+            /// Answered requests by operation and outcome.
             pub decisions: DecisionCounts,
-            /// Logins and refusals.
+            /// Successful and refused authentications.
             pub logins: LoginCounts,
-            /// TLS by outcome.
+            /// Refused TLS handshakes and certificate reloads.
             pub tls: TlsCounts,
-            /// Series that ZooKeeper does not have.
+            /// Counters and gauges without labels that only Oxkeeper has.
             pub own: Own,
-            /// How long requests stay in each stage.
+            /// The time that requests spend in each processing stage.
             pub stages: Stages,
-            /// The longest step of each kind.
+            /// The longest step of each kind on latency-critical threads.
             pub steps: Steps,
-            /// Operations that took long.
+            /// Requests that exceeded `slow.operations.thresholdMs`.
             pub slow: SlowOperations,
-            /// Who asks most, by principal.
+            /// The clients that send the most requests, by principal or address.
             pub principals: Top,
-            /// What is asked for most, by the first components of its path.
+            /// The path prefixes that are requested most often.
             pub prefixes: Top,
-            /// The last hour.
+            /// Samples of the last hour, for the console's charts.
             pub history: History,
             provider: Provider,
             pool: Arc<Pool>,
         }
 
-        /// Every recorded metric.
+        /// The name, kind and description of every counter and summary.
         pub const RECORDED: &[Row] = &[
             $(Row { name: stringify!($counter), kind: Kind::Counter, meaning: $counter_is },)*
             $(Row { name: stringify!($counters), kind: Kind::CounterSet, meaning: $counters_are },)*
@@ -130,7 +130,8 @@ macro_rules! metrics {
 
         impl Metrics {
             fn in_pool(pool: Arc<Pool>, provider: Provider) -> Self {
-                // The exposition prints a median of basic summaries too.
+                // The Prometheus provider exports a median even for basic summaries, so they need a histogram
+                // too.
                 let quantiles = provider == Provider::Prometheus;
                 Self {
                     $($counter: Counter::in_pool(&pool),)*
@@ -155,17 +156,17 @@ macro_rules! metrics {
                 }
             }
 
-            /// All counters, in the table's order.
+            /// Returns all counters with their names, in the order of the table.
             pub fn counters(&self) -> Vec<(&'static str, &Counter)> {
                 vec![$((stringify!($counter), &self.$counter),)*]
             }
 
-            /// All keyed counters.
+            /// Returns all keyed counters with their names.
             pub fn counter_sets(&self) -> Vec<(&'static str, &CounterSet)> {
                 vec![$((stringify!($counters), &self.$counters),)*]
             }
 
-            /// All summaries, basic ones first.
+            /// Returns all summaries with their names, starting with the basic ones.
             pub fn summaries(&self) -> Vec<(&'static str, &Summary)> {
                 vec![
                     $((stringify!($basic), &self.$basic),)*
@@ -173,7 +174,7 @@ macro_rules! metrics {
                 ]
             }
 
-            /// All keyed summaries, basic ones first.
+            /// Returns all keyed summaries with their names, starting with the basic ones.
             pub fn summary_sets(&self) -> Vec<(&'static str, &SummarySet)> {
                 vec![
                     $((stringify!($basics), &self.$basics),)*
@@ -186,138 +187,179 @@ macro_rules! metrics {
 
 metrics! {
     counters {
-        watch_bytes: "Bytes of watch notifications.",
-        stale_requests_dropped: "Stale requests dropped.",
-        throttled_ops: "Requests answered with THROTTLEDOP for throttled_op_wait_time.",
-        insecure_admin_count: "Plain connections on unified admin port.",
-        connection_rejected: "Client connections refused by limits.",
-        sessionless_connections_expired: "Connections closed for silence, with or without a session.",
-        dead_watchers_queued: "Dead watchers queued for cleaning.",
-        stale_requests: "Requests stale before submit.",
-        connection_drop_count: "Client connections that the client closed, or that broke.",
-        response_packet_cache_hits: "GetData response cache hits.",
-        bytes_received_count: "Bytes received from clients, length prefixes included.",
-        add_dead_watcher_stall_time: "Milliseconds stalled while adding dead watchers.",
-        request_throttle_wait_count: "Throttle stalls.",
-        requests_not_forwarded_to_commit_processor: "Learner requests not kept at leader.",
-        response_packet_cache_misses: "GetData response cache misses.",
-        prep_processor_request_queued: "Requests that the prep stage made a transaction of.",
-        stale_replies: "Replies later than the session's time-out, with request_stale_latency_check.",
-        response_bytes: "Bytes of replies.",
-        ensemble_auth_fail: "Ensemble auth name mismatched.",
-        diff_count: "Learner syncs done by diff.",
-        connection_revalidate_count: "Session renewals, refused ones too.",
-        quit_leading_due_to_disloyal_voter: "Leader quit since voter looking.",
-        unrecoverable_error_count: "Failures after which the server stops serving.",
-        unsuccessful_handshake: "Failed client TLS handshakes.",
-        commit_count: "Commits sent by leader.",
-        outstanding_changes_queued: "Pending change records added, where requests are decided.",
-        request_commit_queued: "Commits handed to commit stage.",
-        ensemble_auth_skip: "Ensemble auth without ensembleAuthName.",
-        skip_learner_request_to_next_processor_count: "Learner requests not kept in commit queue.",
-        proposal_count: "Proposals made by leader.",
-        large_requests_rejected: "Requests refused by large-request budget.",
-        outstanding_changes_removed: "Pending change records removed.",
-        restore_error_count: "Admin restore failures.",
-        cnxn_closed_without_zk_server_running: "Early dropped TLS connections.",
-        looking_count: "Times peer entered LOOKING.",
-        snapshot_rate_limited_count: "Admin snapshot calls refused by limiter.",
-        learner_proposal_received_count: "Proposals received by learner.",
-        digest_mismatches_count: "Tree digest mismatches.",
-        dead_watchers_cleared: "Dead watchers cleaned.",
-        ensemble_auth_success: "Ensemble auth name matched.",
-        learner_commit_received_count: "Commits received by learner.",
-        snapshot_error_count: "Failed snapshots, periodic or by the admin command.",
-        connection_request_count: "Connect requests admitted by throttle.",
-        response_packet_get_children_cache_misses: "GetChildren2 response cache misses.",
-        snap_count: "Learner syncs done by snapshot.",
-        stale_sessions_expired: "Sessions expired by tracker.",
-        restore_rate_limited_count: "Admin restore calls refused by limiter.",
-        response_packet_get_children_cache_hits: "GetChildren2 response cache hits.",
-        sync_processor_request_queued: "Transactions queued to sync stage, where requests are decided.",
-        tls_handshake_exceeded: "TLS handshakes refused by limit.",
-        revalidate_count: "Session revalidations handled by leader.",
+        watch_bytes: "Total size of the watch notifications sent to clients, in bytes.",
+        stale_requests_dropped: "Number of requests that the request throttle dropped because their connection had closed \
+             or they had waited longer than the session timeout.",
+        throttled_ops: "Number of requests that were answered with THROTTLEDOP because they waited longer than \
+             `throttled_op_wait_time`.",
+        insecure_admin_count: "Number of plaintext connections to an admin port that accepts both HTTP and HTTPS.",
+        connection_rejected: "Number of client connections that were refused by `maxClientCnxns`, `maxCnxns` or the \
+             connection throttle.",
+        sessionless_connections_expired: "Number of client connections that were closed because they were idle, whether or not they \
+             had a session.",
+        dead_watchers_queued: "Number of dead watchers that were queued for cleanup.",
+        stale_requests: "Number of requests that the request throttle admitted although their connection had closed \
+             or they had waited longer than the session timeout.",
+        connection_drop_count: "Number of client connections that were closed by the client or ended with a socket error.",
+        response_packet_cache_hits: "Number of getData replies that were served from the response cache.",
+        bytes_received_count: "Total size of the requests received from clients, in bytes, including their length prefixes.",
+        add_dead_watcher_stall_time: "Time spent waiting to queue dead watchers, in milliseconds.",
+        request_throttle_wait_count: "Number of requests that had to wait in the request throttle.",
+        requests_not_forwarded_to_commit_processor: "Number of requests from learners that the leader did not pass to its commit processor.",
+        response_packet_cache_misses: "Number of getData replies that were not found in the response cache.",
+        prep_processor_request_queued: "Number of requests that this server turned into transactions, as leader or standalone server.",
+        stale_replies: "Number of replies that took longer than the session timeout. They are counted only if \
+             `request_stale_latency_check` is enabled.",
+        response_bytes: "Total size of the replies sent to clients, in bytes.",
+        ensemble_auth_fail: "Number of clients whose `ensemble` auth packet did not match `ensembleAuthName`.",
+        diff_count: "Number of times that this server synchronized a learner by sending only the missing \
+             transactions (DIFF).",
+        connection_revalidate_count: "Number of attempts by clients to resume an existing session, including refused attempts.",
+        quit_leading_due_to_disloyal_voter: "Number of times that this server gave up leading before it had a quorum, because a member \
+             that had voted for it started a new election.",
+        unrecoverable_error_count: "Number of fatal errors after which the server stopped serving.",
+        unsuccessful_handshake: "Number of failed TLS handshakes with clients.",
+        commit_count: "Number of transactions that this server committed as leader.",
+        outstanding_changes_queued: "Number of znode changes that were recorded as pending when their transactions were \
+             created, on a leader or standalone server.",
+        request_commit_queued: "Number of committed transactions that this member of an ensemble has applied.",
+        ensemble_auth_skip: "Number of `ensemble` auth packets that were accepted without a check because \
+             `ensembleAuthName` is not set.",
+        skip_learner_request_to_next_processor_count: "Number of requests from learners that the leader did not add to its commit queue.",
+        proposal_count: "Number of transactions that this server proposed as leader.",
+        large_requests_rejected: "Number of large requests that were refused because too many bytes of large requests were \
+             already in flight.",
+        outstanding_changes_removed: "Number of pending znode changes that were removed because their transactions had been applied.",
+        restore_error_count: "Number of `restore` admin commands that failed.",
+        cnxn_closed_without_zk_server_running: "Number of TLS connections that were closed before the handshake because the server was not \
+             serving.",
+        looking_count: "Number of times that this member started a leader election (entered the LOOKING state).",
+        snapshot_rate_limited_count: "Number of `snapshot` admin commands that were refused by the rate limit.",
+        learner_proposal_received_count: "Number of proposals that this server received as a follower.",
+        digest_mismatches_count: "Number of times that the digest of the tree differed from the digest in a transaction.",
+        dead_watchers_cleared: "Number of dead watchers that were cleaned up.",
+        ensemble_auth_success: "Number of clients whose `ensemble` auth packet matched `ensembleAuthName`.",
+        learner_commit_received_count: "Number of commits that this server received as a follower or observer.",
+        snapshot_error_count: "Number of snapshots that failed, whether periodic or requested with the `snapshot` admin \
+             command.",
+        connection_request_count: "Number of connect requests that the connection throttle admitted.",
+        response_packet_get_children_cache_misses: "Number of getChildren2 replies that were not found in the response cache.",
+        snap_count: "Number of times that this server synchronized a learner by sending a full snapshot (SNAP).",
+        stale_sessions_expired: "Number of sessions that this server expired because their timeout had passed.",
+        restore_rate_limited_count: "Number of `restore` admin commands that were refused by the rate limit.",
+        response_packet_get_children_cache_hits: "Number of getChildren2 replies that were served from the response cache.",
+        sync_processor_request_queued: "Number of transactions that this server queued for its log, as leader or standalone server.",
+        tls_handshake_exceeded: "Number of TLS handshakes that were refused because too many were already in progress.",
+        revalidate_count: "Number of session revalidation requests from learners that this server handled as leader.",
     }
     counter_sets {
-        quota_exceeded_error_per_namespace: "Hard quota refusals, by top-level path.",
+        quota_exceeded_error_per_namespace: "Number of writes that were refused because they would exceed a hard quota, by top-level znode.",
     }
     basic {
-        socket_closing_time: "Milliseconds closing learner socket.",
-        proposal_process_time: "Milliseconds in stage after prep.",
-        leader_unavailable_time: "Milliseconds until leader reached broadcast.",
-        node_created_watch_count: "Watchers fired per NodeCreated.",
-        session_queues_drained: "Session queues drained per round.",
-        write_commit_proc_req_queued: "Writes queued in commit stage.",
-        connection_token_deficit: "Connection throttle tokens missing.",
-        read_commit_proc_req_queued: "Reads queued in commit stage.",
-        node_deleted_watch_count: "Watchers fired per NodeDeleted.",
-        startup_txns_load_time: "Milliseconds replaying txns at start.",
-        sync_processor_queue_size: "Sync queue length.",
-        follower_sync_time: "Milliseconds follower spent syncing with leader.",
-        prep_processor_queue_size: "Messages per batch of the core, where requests are decided.",
-        fsynctime: "Milliseconds per txn log fsync.",
-        inflight_snap_count: "Concurrent snapshot syncs.",
-        reads_issued_from_session_queue: "Reads issued from session queues.",
-        restore_time: "Milliseconds to restore database from stream.",
-        learner_request_processor_queue_size: "Messages per batch of the core, on learners.",
-        snapshottime: "Milliseconds to write one snapshot.",
-        unavailable_time: "Milliseconds until peer reached broadcast.",
-        startup_txns_loaded: "Txns replayed at start.",
-        reads_after_write_in_session_queue: "Reads released after a write, on learners.",
-        requests_in_session_queue: "Requests in one session queue, on learners.",
-        write_commit_proc_issued: "Writes issued per round.",
-        prep_process_time: "Milliseconds in prep stage, a batch's time shared by its requests.",
-        pending_session_queue_size: "Sessions with pending queue, on learners.",
-        time_waiting_empty_pool_in_commit_processor_read_ms: "Milliseconds waiting for worker pool to drain.",
-        commit_process_time: "Milliseconds per commit stage round.",
-        dbinittime: "Milliseconds to load database at start.",
-        inflight_diff_count: "Concurrent diff syncs.",
-        netty_queued_buffer_capacity: "Bytes queued in netty buffer.",
-        election_time: "Milliseconds spent in leader election.",
-        commit_commit_proc_req_queued: "Commits queued in commit stage.",
-        sync_processor_batch_size: "Requests per flush.",
-        node_children_watch_count: "Watchers fired per NodeChildrenChanged.",
-        write_batch_time_in_commit_processor: "Milliseconds per write batch.",
-        read_commit_proc_issued: "Reads issued per round.",
-        concurrent_request_processing_in_commit_processor: "In-flight requests when write arrives.",
-        observer_sync_time: "Milliseconds observer spent syncing.",
-        node_changed_watch_count: "Watchers fired per NodeDataChanged.",
-        sync_process_time: "Milliseconds in sync stage.",
-        startup_snap_load_time: "Milliseconds loading snapshot at start.",
+        socket_closing_time: "Time to close the socket of a learner, in milliseconds.",
+        proposal_process_time: "Time to pass a new transaction to the log and to the learners' send queues, in \
+             milliseconds. The time of a batch is divided among its transactions.",
+        leader_unavailable_time: "Time from the start of an election until this server was serving as leader, in milliseconds.",
+        node_created_watch_count: "Number of watchers notified by each NodeCreated event.",
+        session_queues_drained: "Number of writes that were taken from the queues of this server's sessions in each apply round.",
+        write_commit_proc_req_queued: "Number of transactions that were waiting to be applied at the start of each apply round, \
+             whether committed or not.",
+        connection_token_deficit: "Number of tokens needed to refill the connection throttle's bucket, sampled for each \
+             admitted connect request.",
+        read_commit_proc_req_queued: "Number of reads and syncs that were waiting at the start of each apply round.",
+        node_deleted_watch_count: "Number of watchers notified by each NodeDeleted event.",
+        startup_txns_load_time: "Time to replay the transaction log at startup, in milliseconds.",
+        sync_processor_queue_size: "Number of transactions in each log batch that had been queued for the disk thread.",
+        follower_sync_time: "Time from the end of an election until this follower had synchronized with the leader and \
+             was serving, in milliseconds.",
+        prep_processor_queue_size: "Number of messages in each batch that the core loop processed, on a leader or standalone \
+             server.",
+        fsynctime: "Time to write and sync one batch of the transaction log, in milliseconds.",
+        inflight_snap_count: "Number of snapshot (SNAP) synchronizations of learners in progress, sampled whenever one \
+             starts or ends.",
+        reads_issued_from_session_queue: "Number of waiting reads that were answered in each apply round.",
+        restore_time: "Time to restore the database with the `restore` admin command, in milliseconds.",
+        learner_request_processor_queue_size: "Number of messages in each batch that the core loop processed, on a learner.",
+        snapshottime: "Time to write one snapshot, in milliseconds.",
+        unavailable_time: "Time from the start of an election until this member was serving again in any role, in \
+             milliseconds.",
+        startup_txns_loaded: "Number of transactions that were replayed from the log at startup.",
+        reads_after_write_in_session_queue: "Number of reads that were waiting for a write of the same session and were answered right \
+             after it, on a learner.",
+        requests_in_session_queue: "Number of requests in a session's queue when one of its writes was applied, on a learner.",
+        write_commit_proc_issued: "Number of transactions that were applied in each apply round.",
+        prep_process_time: "Time to validate a request and turn it into a transaction, in milliseconds. The time of a \
+             batch is divided among its transactions.",
+        pending_session_queue_size: "Number of sessions with queued requests when a write from one of this server's clients was \
+             applied, on a learner.",
+        time_waiting_empty_pool_in_commit_processor_read_ms: "Time spent waiting for the commit processor's worker pool to drain, in milliseconds.",
+        commit_process_time: "Duration of each apply round, in milliseconds.",
+        dbinittime: "Time to load the database at startup, in milliseconds.",
+        inflight_diff_count: "Number of DIFF synchronizations of learners in progress, sampled whenever one starts or ends.",
+        netty_queued_buffer_capacity: "Capacity of Netty's queued buffer, in bytes.",
+        election_time: "Duration of each leader election on this member, in milliseconds.",
+        commit_commit_proc_req_queued: "Number of committed transactions that each apply round processed. It equals \
+             `write_commit_proc_issued`.",
+        sync_processor_batch_size: "Number of transactions in each batch that was written to the log.",
+        node_children_watch_count: "Number of watchers notified by each NodeChildrenChanged event.",
+        write_batch_time_in_commit_processor: "Duration of each apply round, in milliseconds. It equals `commit_process_time`.",
+        read_commit_proc_issued: "Number of reads that the commit processor issued in each round.",
+        concurrent_request_processing_in_commit_processor: "Number of requests in flight in the commit processor when a write arrives.",
+        observer_sync_time: "Time from the end of an election until this observer had synchronized and was serving, in \
+             milliseconds.",
+        node_changed_watch_count: "Number of watchers notified by each NodeDataChanged event.",
+        sync_process_time: "Time to write and sync one transaction, in milliseconds. The time of a batch is divided \
+             among its transactions.",
+        startup_snap_load_time: "Time to load the snapshot at startup, in milliseconds.",
     }
     advanced {
-        prep_processor_queue_time_ms: "Milliseconds queued before prep stage.",
-        jvm_pause_time_ms: "Milliseconds that the core thread overslept.",
-        close_session_prep_time: "Milliseconds preparing closeSession.",
-        read_commitproc_time_ms: "Milliseconds from frame to reply of reads that stood behind a write.",
-        updatelatency: "Milliseconds from request creation to write reply.",
-        local_write_committed_time_ms: "Milliseconds local write waited after commit.",
-        request_throttle_queue_time_ms: "Milliseconds in throttle queue.",
-        readlatency: "Milliseconds from request creation to read reply.",
-        quorum_ack_latency: "Milliseconds txn time to quorum ack.",
-        om_commit_process_time_ms: "Milliseconds observer master handling commit.",
-        read_final_proc_time_ms: "Milliseconds reads in final stage, of one in 64.",
-        commit_propagation_latency: "Milliseconds txn time to commit receipt.",
-        dead_watchers_cleaner_latency: "Milliseconds per dead watcher cleaning run.",
-        write_final_proc_time_ms: "Milliseconds writes in final stage.",
-        proposal_ack_creation_latency: "Milliseconds txn time to ack creation.",
-        proposal_latency: "Milliseconds txn time to follower receipt.",
-        om_proposal_process_time_ms: "Milliseconds observer master handling proposal.",
-        sync_processor_queue_and_flush_time_ms: "Milliseconds queued plus flush.",
-        propagation_latency: "Milliseconds from txn header time to local apply.",
-        server_write_committed_time_ms: "Milliseconds foreign write waited after commit.",
-        sync_processor_queue_time_ms: "Milliseconds queued before sync stage.",
-        sync_processor_queue_flush_time_ms: "Milliseconds per log flush.",
-        write_commitproc_time_ms: "Milliseconds writes spent in commit stage.",
+        prep_processor_queue_time_ms: "Time from receiving a write from a client until the core loop admitted it, in \
+             milliseconds. Followers do not record it.",
+        jvm_pause_time_ms: "Time by which the idle core loop woke up late, in milliseconds. A high value means that \
+             the process or the machine was paused.",
+        close_session_prep_time: "Time to build the transaction that closes a session, in milliseconds.",
+        read_commitproc_time_ms: "Latency of reads that had to wait for an earlier write of the same session, in milliseconds.",
+        updatelatency: "Time from receiving a write request to replying, in milliseconds.",
+        local_write_committed_time_ms: "Time from commit to apply for writes from this server's own clients, in milliseconds.",
+        request_throttle_queue_time_ms: "Time from receiving a request until it passed the request throttle, in milliseconds.",
+        readlatency: "Time from receiving a read request to replying, in milliseconds.",
+        quorum_ack_latency: "Time from the creation of a transaction until the leader applied it after a quorum had \
+             acknowledged it, in milliseconds.",
+        om_commit_process_time_ms: "Time that a follower acting as observer master needed to handle a commit and forward it to \
+             its observers, in milliseconds.",
+        read_final_proc_time_ms: "Time to execute a read on a member of an ensemble, in milliseconds. One in 64 reads is \
+             measured and counted 64 times.",
+        commit_propagation_latency: "Time from the creation of a transaction until this follower applied its commit, in \
+             milliseconds.",
+        dead_watchers_cleaner_latency: "Duration of each cleanup of dead watchers, in milliseconds.",
+        write_final_proc_time_ms: "Time to apply one committed transaction, in milliseconds. The time of an apply round is \
+             divided among its transactions.",
+        proposal_ack_creation_latency: "Time from the creation of a transaction until this member had synced it to its log and \
+             acknowledged it, in milliseconds.",
+        proposal_latency: "Time from the creation of a transaction until this follower received the proposal, in \
+             milliseconds.",
+        om_proposal_process_time_ms: "Time that a follower acting as observer master needed to handle a proposal, in milliseconds.",
+        sync_processor_queue_and_flush_time_ms: "Time from queuing a transaction for the log until it was synced, in milliseconds.",
+        propagation_latency: "Time from the creation of a transaction until this server applied it, in milliseconds.",
+        server_write_committed_time_ms: "Time from commit to apply for writes that did not come from this server's own clients, in \
+             milliseconds.",
+        sync_processor_queue_time_ms: "Time that a transaction waited before it was written to the log, in milliseconds.",
+        sync_processor_queue_flush_time_ms: "Time to write and sync one batch of the transaction log, in milliseconds. It equals \
+             `fsynctime`.",
+        write_commitproc_time_ms: "Time until a write from one of this server's clients was applied, in milliseconds. It is \
+             measured from admission on a leader and from receipt on a learner.",
     }
     basic_sets {
-        write_per_namespace: "Path and data bytes written, by top-level path.",
-        read_per_namespace: "Path, data and stat bytes of getData and exists, by top-level path.",
-        learner_handler_qp_size: "Queued packets per learner, by server id.",
+        write_per_namespace: "Size of the path and data of each write, in bytes, by top-level znode.",
+        read_per_namespace: "Size of the path, data and stat of each getData or exists request, in bytes, by top-level \
+             znode.",
+        learner_handler_qp_size: "Number of packets that remained in a learner's send queue after each send, by server ID.",
     }
     advanced_sets {
-        learner_handler_qp_time_ms: "Milliseconds packets waited per learner, by server id.",
-        ack_latency: "Milliseconds from txn time to ack, by server id.",
+        learner_handler_qp_time_ms: "Time that a sample of packets waited in a learner's send queue, in milliseconds, by server ID.",
+        ack_latency: "Time from the creation of a transaction until the leader received a member's \
+             acknowledgement, in milliseconds, by server ID. Only a sample is recorded \
+             (`leader.ackLoggingFrequency`).",
     }
 }
 
@@ -328,7 +370,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// All metrics at zero, to be printed by `provider`.
+    /// Creates empty metrics that behave like those of `provider`.
     pub fn new(provider: Provider) -> Self {
         let histograms = match provider {
             Provider::Default | Provider::Null => ADVANCEDS,
@@ -340,13 +382,13 @@ impl Metrics {
         metrics
     }
 
-    /// Who prints these metrics.
+    /// Returns the provider whose behavior is emulated.
     pub fn provider(&self) -> Provider {
         self.provider
     }
 
-    /// A request that began `latency_ns` ago was answered; `write` when it had
-    /// a transaction (`ServerStats.updateLatency`).
+    /// Records the latency of an answered request, like ZooKeeper's `ServerStats.updateLatency`. `write` is
+    /// true if the request produced a transaction.
     #[inline]
     pub fn request_served(&self, latency_ns: u64, write: bool) {
         let millis = latency_ns / 1_000_000;
@@ -355,8 +397,8 @@ impl Metrics {
         by_kind.record_ms(millis);
     }
 
-    /// What `srst` resets: the numbers of `srvr`, and all metrics where the
-    /// provider supports it.
+    /// Handles `srst`: resets the statistics of `srvr` and, with the default provider, ZooKeeper's counters
+    /// and summaries.
     pub fn reset(&self) {
         self.stats.reset();
         if self.provider == Provider::Default {

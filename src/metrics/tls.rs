@@ -1,9 +1,7 @@
-//! TLS counted by outcome: series of our own.
+//! Counts refused TLS handshakes and reloads of TLS files.
 //!
-//! # Invariants
-//!
-//! * The series are in the exposition only, under names that ZooKeeper does not use; `mntr` stays
-//!   ZooKeeper's.
+//! ZooKeeper has no such metrics. They are exported in the Prometheus format, and the default provider's
+//! `mntr` output does not include them.
 
 use std::sync::Arc;
 
@@ -11,15 +9,16 @@ use super::kinds::Counter;
 use super::slots::Pool;
 use crate::auth::reason::Reason;
 
-/// Refused handshakes, by reason.
+/// The counter of refused handshakes, with the label `reason`.
 pub const REFUSED: &str = "oxkeeper_tls_refused";
-/// Exchanges of keys, trust and revocation lists.
+/// The counter of successful reloads of keys, trusted certificates and revocation lists.
 pub const RELOADS: &str = "oxkeeper_tls_reloads";
-/// Changed files that could not be used.
+/// The counter of reloads that failed because the changed files could not be used.
 pub const RELOAD_FAILURES: &str = "oxkeeper_tls_reload_failures";
 
-/// The counters.
+/// The current values of the TLS metrics.
 pub struct TlsCounts {
+    /// One counter per reason, in the order of `Reason::ALL`.
     refused: Vec<Counter>,
     reloads: Counter,
     failures: Counter,
@@ -38,7 +37,7 @@ impl Default for TlsCounts {
 }
 
 impl TlsCounts {
-    /// A handshake was refused.
+    /// Counts a refused handshake.
     pub fn refused(&self, reason: Reason) {
         let at = Reason::ALL.iter().position(|r| *r == reason);
         if let Some(counter) = at.and_then(|at| self.refused.get(at)) {
@@ -46,23 +45,23 @@ impl TlsCounts {
         }
     }
 
-    /// New files are in use.
+    /// Counts a successful reload.
     pub fn reloaded(&self) {
         self.reloads.inc();
     }
 
-    /// New files cannot be used.
+    /// Counts a failed reload.
     pub fn reload_failed(&self) {
         self.failures.inc();
     }
 
-    /// Refused handshakes above zero.
+    /// Returns the number of refused handshakes for each reason that has occurred.
     pub fn all_refused(&self) -> Vec<(Reason, u64)> {
         let counts = Reason::ALL.iter().zip(&self.refused).map(|(reason, counter)| (*reason, counter.get()));
         counts.filter(|(_, n)| *n > 0).collect()
     }
 
-    /// Reloads that worked, and that did not.
+    /// Returns the number of successful reloads and the number of failed reloads.
     pub fn reloads(&self) -> (u64, u64) {
         (self.reloads.get(), self.failures.get())
     }

@@ -1,33 +1,36 @@
-//! Who asks most: a sketch of the most frequent keys in bounded space (space-saving, Metwally et al. 2005).
+//! Estimates the most frequent keys in bounded memory, to find the busiest clients and path prefixes.
+//!
+//! This is the Space-Saving algorithm (Metwally et al., 2005). When the sketch is full, a new key replaces
+//! the key with the lowest count and inherits that count as its possible error.
 //!
 //! # Invariants
 //!
-//! * At most [`TOP_KEYS`] keys are held, whatever clients send; each is cut to [`TOP_TEXT`] bytes.
-//! * A key that is asked for more often than one time in [`TOP_KEYS`] is among them, and its count is too high by at
-//!   most its error.
-//! * Nobody waits for the sketch: a sample that finds it locked is lost.
+//! * The sketch holds at most [`TOP_KEYS`] keys, and each is truncated to [`TOP_TEXT`] bytes.
+//! * A key that accounts for more than one in [`TOP_KEYS`] samples is in the sketch. Its count is too high by
+//!   at most its `error`.
+//! * Adding a sample never blocks. If the sketch is locked, the sample is dropped.
 
 use parking_lot::Mutex;
 
 use crate::limits::{TOP_HALVED_AT, TOP_KEYS, TOP_TEXT};
 
-/// A key and how often it was seen.
+/// A key and its estimated frequency.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
     pub key: String,
-    /// How often, at most.
+    /// An upper bound on the number of occurrences.
     pub count: u64,
-    /// By how much the count may be too high.
+    /// The maximum amount by which `count` overestimates.
     pub error: u64,
 }
 
-/// The sketch.
+/// A Space-Saving sketch of the most frequent keys.
 #[derive(Default)]
 pub struct Top {
     seen: Mutex<Vec<Seen>>,
 }
 
-/// The longest beginning of `text` of at most `most` bytes.
+/// Returns the longest prefix of `text` that has at most `most` bytes and ends at a character boundary.
 pub(super) fn cut(text: &str, most: usize) -> &str {
     let mut end = text.len().min(most);
     while !text.is_char_boundary(end) {
@@ -37,14 +40,14 @@ pub(super) fn cut(text: &str, most: usize) -> &str {
 }
 
 impl Top {
-    /// `key` was seen `weight` times more.
+    /// Records `weight` occurrences of `key`.
     pub fn add(&self, key: &str, weight: u64) {
         let Some(mut seen) = self.seen.try_lock() else { return };
         let key = cut(key, TOP_TEXT);
         if let Some(known) = seen.iter_mut().find(|s| s.key == key) {
             known.count += weight;
             if known.count >= TOP_HALVED_AT {
-                // What was long ago counts less and less.
+                // Halve all counts, so that old traffic gradually loses weight against recent traffic.
                 seen.iter_mut().for_each(|s| (s.count, s.error) = (s.count / 2, s.error / 2));
             }
             return;
@@ -52,12 +55,14 @@ impl Top {
         if seen.len() < TOP_KEYS {
             seen.push(Seen { key: key.to_owned(), count: weight, error: 0 });
         } else if let Some(least) = seen.iter_mut().min_by_key(|s| s.count) {
+            // The new key may have been evicted earlier, with a count no higher than the current minimum.
+            // Starting from that minimum keeps the count an upper bound.
             let error = least.count;
             *least = Seen { key: key.to_owned(), count: error + weight, error };
         }
     }
 
-    /// The most frequent keys, at most `most`, the first one first.
+    /// Returns up to `most` keys, the most frequent first.
     pub fn first(&self, most: usize) -> Vec<Seen> {
         let mut seen = self.seen.lock().clone();
         seen.sort_unstable_by(|a, b| b.count.cmp(&a.count).then_with(|| a.key.cmp(&b.key)));
@@ -66,7 +71,8 @@ impl Top {
     }
 }
 
-/// The first two components of a path: whose data it is, in the layouts of Hadoop's components.
+/// Returns the first two components of a path. In the znode layouts of Hadoop components, they identify the
+/// owner of the data.
 pub fn prefix(path: &str) -> &str {
     let second = path.char_indices().filter(|(_, c)| *c == '/').nth(2);
     second.map_or(path, |(at, _)| path.get(..at).unwrap_or(path))

@@ -1,15 +1,16 @@
-//! Quantiles of the last minutes: what `PrometheusMetricsProvider` exposes.
+//! Computes quantiles over a sliding time window, as ZooKeeper's `PrometheusMetricsProvider` does.
 //!
-//! Summaries count since the start. A window remembers what they had counted
-//! some minutes ago and takes quantiles of the difference; counts and sums stay
-//! those since the start, as Prometheus wants them.
+//! A summary's histogram accumulates values from the start of the server. The window periodically saves a
+//! checkpoint of all histograms. To compute quantiles, it subtracts the oldest checkpoint from the current
+//! histograms, which leaves the values of the last few minutes. Counts and sums remain cumulative, as
+//! Prometheus expects.
+//!
+//! Checkpoints are taken during scrapes and not by a timer, so the window costs nothing on a server that is
+//! never scraped. If scrapes are far apart, the window grows to cover the gap.
 //!
 //! # Invariants
 //!
-//! * Marks are set while the exposition is asked for, never by a timer of its
-//!   own: a server that nobody scrapes pays nothing.
-//! * At most [`METRIC_WINDOW_MARKS`] + 1 marks are kept, each holding only
-//!   buckets that counted something.
+//! * At most [`METRIC_WINDOW_MARKS`] + 1 checkpoints are kept, and each stores only non-empty buckets.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -21,21 +22,22 @@ use super::table::Metrics;
 use crate::limits::{METRIC_WINDOW_MARK_SECONDS, METRIC_WINDOW_MARKS};
 use crate::types::Instant;
 
-/// What every summary, by name and key, had counted at one moment.
+/// A checkpoint of the histogram of every summary, indexed by metric name and, for a keyed summary, by key.
 pub(super) type Marks = HashMap<(&'static str, Option<String>), Past>;
 
-/// The exposition with quantiles of the last ten minutes.
+/// Produces the Prometheus output with quantiles over roughly the last ten minutes.
 pub struct Window {
+    /// The checkpoints with the times at which they were taken, oldest first.
     marks: VecDeque<(Instant, Marks)>,
 }
 
 impl Window {
-    /// A window that begins at `start`, before anything was recorded.
+    /// Creates a window that starts at `start`, a time at which nothing had been recorded yet.
     pub fn new(start: Instant) -> Self {
         Self { marks: VecDeque::from([(start, Marks::new())]) }
     }
 
-    /// The whole exposition at `now` as text.
+    /// Returns the complete response to a scrape at time `now`, in the Prometheus text format.
     pub fn exposition(
         &mut self,
         metrics: &Metrics,
@@ -51,11 +53,12 @@ impl Window {
         to_text(&families)
     }
 
-    /// Drops marks that are older than the window needs, sets a new one if the
-    /// last one has its age.
+    /// Drops the checkpoints that are no longer needed, and takes a new one if the newest is at least one
+    /// interval old.
     fn advance(&mut self, metrics: &Metrics, now: Instant) {
         let age = |at: Instant| now.since(at).as_secs();
         let reach = METRIC_WINDOW_MARK_SECONDS * METRIC_WINDOW_MARKS as u64;
+        // Drop the oldest checkpoint only when the next one is old enough to cover the whole window.
         while self.marks.get(1).is_some_and(|(at, _)| age(*at) >= reach) {
             self.marks.pop_front();
         }
@@ -104,7 +107,7 @@ mod tests {
             let expected = match n {
                 2..=10 => "20",
                 16.. => "4",
-                _ => continue, // between two marks
+                _ => continue, // The result depends on the checkpoint times.
             };
             assert_eq!(line(&text, "readlatency{quantile=\"0.5\"}"), expected, "minute {n}");
         }

@@ -1,25 +1,30 @@
-//! What an operator may do in the console. A link leads to a question, and only its form changes anything.
+//! The actions that an operator can perform in the console.
+//!
+//! An action takes two steps. Its link opens a confirmation page, which changes nothing. Submitting the form
+//! on that page sends the POST request that performs the action.
 
 use maud::{Markup, html};
 
 use super::html::{Cell, note};
 use crate::types::{ServerId, SessionId};
 
-/// Where sessions are ended.
+/// The URL path for ending a session.
 pub const END_SESSION: &str = "/console/end-session";
-/// Where the leadership is handed over.
+/// The URL path for transferring leadership.
 pub const TRANSFER: &str = "/console/transfer";
 
-/// Something that an operator does.
+/// An operation that changes the state of the ensemble.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
+    /// Ends the session with this ID.
     EndSession(SessionId),
-    /// Hand the leadership over to this member.
+    /// Transfers leadership to the member with this ID.
     Transfer(ServerId),
 }
 
 impl Action {
-    /// The title of its page, and the text of its button.
+    /// Returns the text for the title and the button of the confirmation page. The same text is written to
+    /// the audit log.
     pub fn title(self) -> String {
         match self {
             Action::EndSession(id) => format!("End session {id}"),
@@ -27,7 +32,7 @@ impl Action {
         }
     }
 
-    /// The page that offers it.
+    /// Returns the URL path of the page that links to this action.
     pub fn origin(self) -> &'static str {
         match self {
             Action::EndSession(_) => "/console/sessions",
@@ -35,6 +40,7 @@ impl Action {
         }
     }
 
+    /// Returns the action's URL. GET shows the confirmation page, and POST performs the action.
     fn target(self) -> String {
         match self {
             Action::EndSession(id) => format!("{END_SESSION}?session={id}"),
@@ -42,7 +48,7 @@ impl Action {
         }
     }
 
-    /// The link to its question.
+    /// Returns a link to the confirmation page.
     pub fn link(self) -> Cell {
         let text = match self {
             Action::EndSession(_) => "end…",
@@ -51,14 +57,17 @@ impl Action {
         Cell::Link { target: self.target(), text }
     }
 
-    /// What it will do, and the button that does it.
+    /// Renders the confirmation page: a description of the consequences and a button that performs the
+    /// action.
     pub fn question(self) -> Markup {
         let effect = note(match self {
             Action::EndSession(_) => {
-                "Its ephemeral znodes are deleted, so its client loses its locks. This cannot be undone."
+                "The session's ephemeral znodes will be deleted, so its client will lose its locks. \
+                 This cannot be undone."
             }
             Action::Transfer(_) => {
-                "Writes pause for some milliseconds, and clients connect again. Sessions go on."
+                "Writes will pause for a few milliseconds and clients will reconnect. Their sessions \
+                 remain valid."
             }
         });
         html! {
@@ -70,7 +79,7 @@ impl Action {
         }
     }
 
-    /// What became of it.
+    /// Renders the result of the action, with a link back to the page that offered it.
     pub fn outcome(self, outcome: &Result<(), String>) -> Markup {
         let text = outcome.as_ref().map_or_else(|why| format!("Not done: {why}."), |()| "Done.".to_owned());
         html! { p { (Cell::state(outcome.is_ok(), text)) " " a href=(self.origin()) { "Back" } } }

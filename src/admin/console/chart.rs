@@ -1,25 +1,28 @@
-//! Line charts as SVG, with a value axis and a time axis.
+//! Renders line charts as SVG, with time on the x axis.
 
 use maud::{Markup, html};
 
 use super::units;
 
-/// The drawing, and the plot within it.
+/// The coordinate system of the SVG. The next four constants are the edges of the plot area within it.
 const VIEW_BOX: &str = "0 0 340 130";
 const LEFT: f64 = 46.0;
 const RIGHT: f64 = 334.0;
 const TOP: f64 = 10.0;
 const BOTTOM: f64 = 108.0;
+/// The y coordinate of the labels on the time axis.
 const TIME_BASELINE: f64 = 124.0;
 
-/// One measurement.
+/// One data point of a chart.
 #[derive(Debug, Clone, Copy)]
 pub struct Sample {
+    /// The time of the measurement, in milliseconds since the Unix epoch.
     pub wall_ms: i64,
     pub value: f64,
 }
 
-/// A chart of `samples`, which are in the order of time. The time axis spans exactly these.
+/// Renders a chart of `samples`, which must be sorted by time. The time axis runs from the first sample to
+/// the last.
 pub fn chart(title: &str, unit: &str, samples: &[Sample]) -> Markup {
     let [first, .., last] = samples else {
         return html! { figure { figcaption { strong { (title) } } p.note { "Not enough measurements yet." } } };
@@ -29,6 +32,7 @@ pub fn chart(title: &str, unit: &str, samples: &[Sample]) -> Markup {
     let span_ms = (last.wall_ms - first.wall_ms).max(1);
     let x =
         |wall_ms: i64| (LEFT + (wall_ms - first.wall_ms) as f64 / span_ms as f64 * (RIGHT - LEFT)).round();
+    // In SVG, y grows downwards.
     let y = |value: f64| (BOTTOM - value / ceiling * (BOTTOM - TOP)).round();
     let points: Vec<String> = samples.iter().map(|s| format!("{},{}", x(s.wall_ms), y(s.value))).collect();
     let summary = format!("now {} {unit}, peak {} {unit}", units::decimal(last.value), units::decimal(peak));
@@ -51,7 +55,8 @@ pub fn chart(title: &str, unit: &str, samples: &[Sample]) -> Markup {
     }
 }
 
-/// The smallest of 1, 2, 5, 10, 20, … that is not below `value`.
+/// Rounds `value` up to the next number in the series 1, 2, 5, 10, 20, 50, and so on. The result is the top
+/// of the value axis.
 fn round_up(value: f64) -> f64 {
     let power = 10f64.powf(value.max(1.0).log10().floor());
     [1.0, 2.0, 5.0].into_iter().map(|step| step * power).find(|top| *top >= value).unwrap_or(10.0 * power)

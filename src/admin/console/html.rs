@@ -1,4 +1,4 @@
-//! The parts that all pages share: cells, tables and the frame.
+//! The building blocks that all console pages share: cells, tables and the page layout.
 
 use std::fmt::Write as _;
 
@@ -7,12 +7,13 @@ use maud::{DOCTYPE, Markup, Render, html};
 use super::units;
 use crate::limits::{CONSOLE_PATH_CHARS, HTTP_HEAD_BYTES};
 
-/// Where a browser forgets its password.
+/// The URL path for logging out. A request to it makes the browser discard its cached password.
 pub const LOGOUT: &str = "/console/logout";
 
-/// Tables with more columns become a list of cards on a phone.
+/// On a narrow screen, a table with more columns than this is displayed as a list of cards.
 const NARROW_COLUMNS: usize = 3;
 
+/// The URL path and the label of each entry in the navigation bar.
 const NAVIGATION: [(&str, &str); 5] = [
     ("/", "Overview"),
     ("/console/sessions", "Sessions"),
@@ -21,7 +22,7 @@ const NAVIGATION: [(&str, &str); 5] = [
     ("/console/usage", "Usage"),
 ];
 
-/// Percent-encodes a value of a query.
+/// Percent-encodes the value of a URL query parameter.
 pub fn encode(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 8);
     for byte in text.bytes() {
@@ -33,16 +34,16 @@ pub fn encode(text: &str) -> String {
     out
 }
 
-/// A cell of a table.
+/// A value to display in a table cell or in a list of facts.
 #[derive(Debug, Clone)]
 pub enum Cell {
     Empty,
     Text(String),
-    /// Aligned to the right.
+    /// A formatted number. A column that contains numbers is right-aligned.
     Number(String),
-    /// An id or a time, which is never wrapped.
+    /// An ID or a timestamp, which is never wrapped across lines.
     Code(String),
-    /// A link to a znode.
+    /// A link to a znode in the tree browser.
     Znode {
         path: String,
         text: String,
@@ -51,11 +52,11 @@ pub enum Cell {
         target: String,
         text: &'static str,
     },
-    /// A deadline in milliseconds from now, which the script counts down.
+    /// A deadline, in milliseconds from now. The page's script counts it down.
     Left(i64),
     Good(String),
     Bad(String),
-    /// How much of a limit is used.
+    /// The used percentage of a limit, displayed as a meter.
     Share {
         used: u64,
         limit: u64,
@@ -111,25 +112,27 @@ impl Render for Cell {
     }
 }
 
+/// Renders a link to the znode at `path`. A very long `text` is truncated.
 fn znode_link(path: &str, text: &str) -> Markup {
     let text = match text.char_indices().nth(CONSOLE_PATH_CHARS) {
         Some((end, _)) => html! { (text.split_at(end).0) "…" },
         None => html! { (text) },
     };
     if path.len() > HTTP_HEAD_BYTES {
-        // No request could follow the link.
+        // The URL would exceed the size limit for an HTTP request head, so the link could never work.
         return text;
     }
     html! { a href={ "/console/tree?path=" (encode(path)) } { (text) } }
 }
 
-/// A table, without the columns that are empty in every row.
+/// Renders a table. Columns that are empty in every row are omitted.
 pub fn table<const N: usize>(heads: [&str; N], rows: impl IntoIterator<Item = [Cell; N]>) -> Markup {
     let rows: Vec<[Cell; N]> = rows.into_iter().collect();
     if rows.is_empty() {
         return note("none");
     }
     let has = |column: usize, test: fn(&Cell) -> bool| rows.iter().any(|row| test(&row[column]));
+    // Collect the index and the CSS class of each visible column. The class `n` right-aligns numbers.
     let columns: Vec<(usize, Option<&str>)> = (0..N)
         .filter(|column| has(*column, |cell| !matches!(cell, Cell::Empty)))
         .map(|column| (column, has(column, |cell| matches!(cell, Cell::Number(_))).then_some("n")))
@@ -151,16 +154,17 @@ pub fn table<const N: usize>(heads: [&str; N], rows: impl IntoIterator<Item = [C
     }
 }
 
-/// Names and values.
+/// Renders a list of labeled values.
 pub fn facts(rows: &[(&str, Cell)]) -> Markup {
     html! { dl { @for (name, value) in rows { div { dt { (name) } dd { (value) } } } } }
 }
 
+/// Renders a paragraph of explanatory text.
 pub fn note(text: &str) -> Markup {
     html! { p.note { (text) } }
 }
 
-/// Links to the first and the next page of a list.
+/// Renders the links to the first and the next page of a list. A link is omitted if its URL is `None`.
 pub fn pager(first: Option<String>, next: Option<String>) -> Markup {
     html! {
         @if first.is_some() || next.is_some() {
@@ -172,25 +176,28 @@ pub fn pager(first: Option<String>, next: Option<String>) -> Markup {
     }
 }
 
-/// What surrounds every page.
+/// The layout around the content of every page: the header with the navigation bar, and the footer.
 #[derive(Debug, Default)]
 pub struct Frame<'a> {
     pub title: &'a str,
-    /// The path of the current entry of the navigation.
+    /// The URL path of the navigation entry to highlight.
     pub at: &'a str,
     /// The name of the user who is logged in.
     pub user: Option<&'a str>,
     pub can_log_out: bool,
-    /// Which server this is, and its role. Pages that need no login have neither this nor the navigation.
+    /// A label with this server's identity and role. It is `None` on pages that require no login, which show
+    /// neither the label nor the navigation bar.
     pub server: Option<Cell>,
-    /// The path of the admin commands.
+    /// The URL path under which the admin commands are served.
     pub commands: &'a str,
     /// The interval at which the page reloads its content, in seconds.
     pub refresh: Option<u32>,
+    /// When the page was rendered, in milliseconds since the Unix epoch.
     pub now_ms: i64,
 }
 
 impl Frame<'_> {
+    /// Renders a complete HTML document around `content`.
     pub fn page(&self, content: &Markup) -> String {
         let page = html! {
             (DOCTYPE)
@@ -206,7 +213,7 @@ impl Frame<'_> {
                 }
                 body data-refresh=[self.refresh] {
                     (self.header())
-                    p #stale .bad hidden { "This server does not answer. The page is out of date." }
+                    p #stale .bad hidden { "The server is not responding. This page is out of date." }
                     main { h1 { (self.title) } (content) }
                     footer.note {
                         "As of " (units::date_time(self.now_ms)) ". All times are UTC."
@@ -240,8 +247,10 @@ impl Frame<'_> {
     }
 }
 
-/// Replaces control characters, and characters that are invisible or change the direction of text, by their numbers.
-/// HTML escaping leaves them alone, but a name that contains them can pass for another one.
+/// Replaces control characters, invisible characters and bidirectional formatting characters with Unicode
+/// escapes such as `\u{202e}`.
+///
+/// HTML escaping does not change these characters, but they can make two different names look the same.
 fn reveal(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {

@@ -1,22 +1,25 @@
-//! The pages of the console. They are rendered from plain values, which `server::admin` collects.
+//! The HTML pages of the web console.
 //!
-//! | module | |
+//! `server::admin` collects the data and checks permissions. This module only renders the values that it is
+//! given.
+//!
+//! | module | purpose |
 //! |---|---|
-//! | [`action`] | what an operator may do |
-//! | [`chart`] | charts of the last hour |
-//! | [`html`] | tables and the frame of a page |
-//! | [`overview`] | problems, members and sites, this server |
-//! | [`report`] | what members ask and tell each other |
-//! | [`sessions`] | live and ended sessions |
-//! | [`tree`] | one znode: data, ACL, children; search |
-//! | [`units`] | numbers with their units |
-//! | [`usage`] | the busiest clients, limits, the largest parts of the tree, watches |
+//! | [`action`] | operator actions and their confirmation pages |
+//! | [`chart`] | line charts of the last hour |
+//! | [`html`] | tables and the layout that all pages share |
+//! | [`overview`] | the home page: problems, members by site, and this server's statistics |
+//! | [`report`] | the messages that members exchange to collect data for the console |
+//! | [`sessions`] | lists of live and ended sessions |
+//! | [`tree`] | the tree browser: a znode's data, ACL and children, and the search by name |
+//! | [`units`] | formatting of counts, sizes and times |
+//! | [`usage`] | the busiest clients, limits, the largest subtrees, and watches |
 //!
 //! # Invariants
 //!
 //! * All markup comes from `maud` templates, which escape every value. Nothing is inserted unescaped.
-//! * Only the form of an [`action`] changes anything, and only by POST.
-//! * Style and script come from this server alone, as the policy of every page says.
+//! * The only requests that change anything are POSTs from the confirmation form of an [`action`].
+//! * Stylesheets and scripts are loaded only from this server. The content security policy enforces this.
 
 pub mod action;
 pub mod chart;
@@ -30,11 +33,13 @@ pub mod usage;
 
 pub use html::{Cell, Frame};
 
-/// The content security policy of every page: nothing from elsewhere, nothing inline, no framing.
+/// The content security policy of every page. It forbids resources from other origins, inline scripts and
+/// styles, and embedding the page in a frame.
 pub const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; \
      form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
+/// The console's stylesheet.
 pub const STYLE: &str = include_str!("style.css");
 
-/// Counts times down, refreshes pages, and logs out.
+/// The console's script. It updates countdowns, refreshes pages and implements logging out.
 pub const SCRIPT: &str = include_str!("script.js");

@@ -1,8 +1,7 @@
-//! The first page: problems, the members by site, and this server.
+//! The console's home page: current problems, the members of the ensemble by site, and this server's
+//! statistics.
 //!
-//! # Invariants
-//!
-//! * What is not known is left out, instead of being shown as zero.
+//! An unknown value is omitted instead of being shown as zero.
 
 use maud::{Markup, html};
 
@@ -17,36 +16,44 @@ use crate::metrics::history::Point;
 use crate::types::version::FULL_VERSION;
 use crate::types::{Now, ServerId, Zxid};
 
-/// Where a member belongs. Without `secondSite.servers` all are in [`Site::Only`].
+/// The site to which a member belongs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Site {
+    /// The ensemble has a single site, because `secondSite.servers` is not set.
     Only,
     First,
     Second,
-    /// An observer that never gets a vote.
+    /// The member is an observer that belongs to neither site and never becomes a voter.
     Neither,
 }
 
+/// The state of a member, as far as the console can determine it from all members' reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Health {
+    /// The member reports that it is serving requests.
     Serving,
-    /// The leader counts on it, but it has not answered this member.
+    /// The member sent no report, but the leader lists it as in sync.
     InSync,
-    /// It runs, and serves no writes.
+    /// The member is running but cannot serve writes.
     NotServing,
-    /// It runs, but neither it nor the leader says more.
+    /// The member is running, but it does not support status reports and the leader's report does not reveal
+    /// its state.
     Unknown,
+    /// The member did not respond, and the leader does not list it as in sync.
     NoAnswer,
 }
 
-/// How far a member is behind the leader.
+/// How far a member lags behind the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lag {
+    /// The number of transactions that the member is missing.
     Transactions(u64),
-    /// Its last transaction is of an earlier epoch.
+    /// The member's last zxid. It belongs to an earlier epoch than the leader's, so the number of missing
+    /// transactions cannot be computed.
     At(Zxid),
 }
 
+/// The data for one member's card on the page.
 #[derive(Debug, Clone)]
 pub struct MemberLine {
     pub id: u64,
@@ -56,33 +63,36 @@ pub struct MemberLine {
     pub health: Health,
     pub lag: Option<Lag>,
     pub report: Option<MemberReport>,
-    /// Why there is no report.
+    /// The reason why `report` is `None`.
     pub failure: Option<String>,
 }
 
+/// The data for the page's section about the ensemble.
 #[derive(Debug, Clone)]
 pub struct EnsembleView {
+    /// The ID of the member that renders the page.
     pub me: u64,
     pub config_version: u64,
     pub members: Vec<MemberLine>,
-    /// The members to which the user may hand the leadership over.
+    /// The members to which the user may transfer leadership.
     pub successors: Vec<u64>,
 }
 
-/// Something that ends.
+/// An upcoming expiry, such as that of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expiry {
+    /// A description of the item that expires.
     pub what: String,
-    /// Milliseconds from now.
+    /// The time until the expiry, in milliseconds.
     pub left_ms: i64,
 }
 
-/// Everything on the page.
+/// All data that the home page displays.
 #[derive(Debug)]
 pub struct Overview {
     pub now: Now,
     pub problems: Vec<Problem>,
-    /// `None` on a standalone server.
+    /// The state of the ensemble, or `None` on a standalone server.
     pub ensemble: Option<EnsembleView>,
     pub history: Vec<Point>,
     pub server: ServerStatus,
@@ -107,14 +117,15 @@ impl Overview {
             (self.server_facts())
             (self.charts())
             @if !self.expiries.is_empty() {
-                h2 { "Expiries" }
-                (table(["What", "Expires"], expiries))
+                h2 { "Expiry dates" }
+                (table(["Item", "Expires"], expiries))
             }
         }
     }
 
     fn charts(&self) -> Markup {
         let series = |value: fn(&Point) -> f64| -> Vec<Sample> {
+            // The history uses the monotonic clock, but the charts are labeled with wall-clock times.
             let wall_ms = |point: &Point| self.now.wall_ms - self.now.mono.since(point.at).as_millis() as i64;
             self.history.iter().map(|point| Sample { wall_ms: wall_ms(point), value: value(point) }).collect()
         };
@@ -124,10 +135,10 @@ impl Overview {
                 div.charts {
                     (chart("Requests", "per s", &series(|point| point.requests)))
                     (chart("Mean latency", "ms", &series(|point| point.latency_ms)))
-                    (chart("Mean log sync", "ms", &series(|point| point.fsync_ms)))
+                    (chart("Mean log sync time", "ms", &series(|point| point.fsync_ms)))
                 }
             } @else {
-                (note("Charts appear half a minute after the start."))
+                (note("Charts appear 30 seconds after the server starts."))
             }
         }
     }
@@ -144,7 +155,7 @@ impl Overview {
         let packets = format!("{} / {}", units::count(server.received), units::count(server.sent));
         facts(&[
             ("Version", Cell::text(without_date(FULL_VERSION))),
-            ("Up for", Cell::text(units::span(gauges.uptime))),
+            ("Uptime", Cell::text(units::span(gauges.uptime))),
             ("Last transaction", Cell::Code(server.zxid.to_string())),
             ("Requests in flight", Cell::count(server.outstanding)),
             ("Znodes", Cell::count(server.node_count)),
@@ -159,7 +170,7 @@ impl Overview {
     }
 }
 
-/// A version without the date of its build.
+/// Strips the build date from a version string.
 pub fn without_date(version: &str) -> &str {
     version.split([',', ' ']).next().unwrap_or_default()
 }
@@ -173,6 +184,7 @@ impl EnsembleView {
         }
     }
 
+    /// Renders the members of one site, or nothing if the site has none.
     fn site(&self, site: Site) -> Markup {
         let members: Vec<&MemberLine> = self.members.iter().filter(|member| member.site == site).collect();
         let serving =
@@ -187,7 +199,7 @@ impl EnsembleView {
                         Site::Second => { "Second site, " (duty) }
                         Site::Neither => { "Other observers" }
                     }
-                    " " span.note { (serving) " of " (members.len()) " serve" }
+                    " " span.note { (serving) " of " (members.len()) " serving" }
                 }
                 div.members { @for member in &members { (self.card(member)) } }
             }
@@ -201,13 +213,13 @@ impl EnsembleView {
             Health::InSync => Cell::Good("in sync".to_owned()),
             Health::NotServing => Cell::Bad("not serving".to_owned()),
             Health::Unknown => Cell::text("state unknown"),
-            Health::NoAnswer => Cell::Bad("no answer".to_owned()),
+            Health::NoAnswer => Cell::Bad("no response".to_owned()),
         };
         let mut rows = Vec::new();
         rows.extend(member.lag.map(|lag| match lag {
             Lag::Transactions(0) => ("Lag", Cell::text("none")),
             Lag::Transactions(n) => ("Lag", Cell::text(format!("{} txn", units::count(n)))),
-            Lag::At(zxid) => ("Still at", Cell::Code(zxid.to_string())),
+            Lag::At(zxid) => ("Last zxid", Cell::Code(zxid.to_string())),
         }));
         if let Some(report) = member.report.as_ref().filter(|report| report.serves) {
             rows.push(("Connections", Cell::count(report.connections)));

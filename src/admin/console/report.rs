@@ -1,19 +1,22 @@
-//! What one member asks another for the console, and the answers. Both travel as JSON.
+//! The messages that members exchange so that any member's console can show the whole ensemble.
 //!
-//! Members of different releases exchange these, so a new field needs a default and no field changes its meaning.
-//! Session ids and zxids are plain numbers here.
+//! The messages are encoded as JSON, with session IDs and zxids as plain numbers. Members of different
+//! releases must understand each other, so a new field needs a default value and an existing field must never
+//! change its meaning.
 
 use serde::{Deserialize, Serialize};
 
 use crate::limits::CONSOLE_NAME_CHARS;
 use crate::types::{SessionEnd, SessionId};
 
+/// A request from the member that renders a console page to another member.
 #[derive(Serialize, Deserialize)]
 pub enum Question {
     Status,
     Sessions { viewer: Viewer, query: SessionQuery },
 }
 
+/// The response to a [`ConsoleRequest`].
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Answer {
     Status(MemberReport),
@@ -21,44 +24,50 @@ pub enum Answer {
     Withheld(Withheld),
 }
 
-/// The user of the asking member's console. It has no `Debug`, because an id may contain a password hash.
+/// The console user on whose behalf a request is made. The type does not implement `Debug`, because an ID may
+/// contain a password hash.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Viewer {
-    /// The schemes and ids that the user has proven.
+    /// The user's authenticated identities, as pairs of scheme and ID.
     pub ids: Vec<(String, String)>,
     pub uses_https: bool,
     pub has_certificate: bool,
 }
 
-/// Why a member does not name its clients.
+/// The reason why a member refuses to list its clients for another member's console.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Withheld {
     #[error("the link between the members is not authenticated; set sslQuorum or quorum.auth.enableSasl")]
     Unauthenticated,
     #[error(
-        "its console requires TLS on the whole way; set sslQuorum, and use HTTPS as its admin.* keys require"
+        "its console requires TLS from end to end; set sslQuorum, and connect with HTTPS as its admin.* \
+         settings require"
     )]
     Unencrypted,
-    #[error("its admin.auth keys give you no role (a login by password is passed on only with sslQuorum)")]
+    #[error("its admin.auth settings give you no role (a password login is forwarded to other members only \
+         if sslQuorum is set)")]
     NoRole,
 }
 
-/// The state of one member, in its own words.
+/// The status that a member reports about itself.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MemberReport {
-    /// As `srvr` names it, or `looking`.
+    /// The member's mode as `srvr` prints it, or `looking` during an election.
     pub role: String,
+    /// Whether the member is serving requests and is not in read-only mode.
     pub serves: bool,
     pub zxid: i64,
     pub connections: u64,
     pub mean_latency_ms: f64,
     pub version: String,
-    /// On a leader: the learners that are in sync, each with the last transaction that it has acknowledged.
+    /// On a leader, the ID of each learner that is in sync, with the last zxid that the learner has
+    /// acknowledged.
     pub learners: Vec<(u64, i64)>,
     pub problems: Vec<Problem>,
 }
 
+/// A problem to show on the home page, with the action that the operator should take.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     pub what: String,
@@ -71,32 +80,39 @@ impl Problem {
     }
 }
 
+/// Selects one of the console's session lists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionList {
     #[default]
     Live,
-    /// Ended by a server or an operator.
+    /// Sessions that expired or were ended by a server or an operator.
     Ended,
-    /// Closed by their clients.
+    /// Sessions that were closed by their clients.
     Closed,
 }
 
-/// One page of a list of sessions.
+/// A request for one page of a session list.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SessionQuery {
     pub list: SessionList,
-    /// A part of the id, address, identity or ephemeral znode.
+    /// Text to search for in the session ID, the client address, the identity or the path of an ephemeral
+    /// znode.
     pub find: String,
-    /// The position of the last row of the previous page.
+    /// The cursor of the last row on the previous page, or `None` for the first page.
     pub after: Option<Position>,
-    /// If this is not empty, exactly these ended sessions are wanted.
+    /// If this is not empty, the response contains only the ended sessions with these IDs, and `find` and
+    /// `after` are ignored.
     pub ids: Vec<i64>,
 }
 
-/// The order of the lists: by time, the newest first, and then by id. Live sessions all have the time 0.
+/// The sort key of a session list, which also serves as the cursor for pagination.
+///
+/// Sessions are ordered by end time, newest first, and then by ID. Live sessions use an end time of 0, so
+/// they are ordered by ID alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
+    /// The end time, negated so that the derived ordering puts the newest session first.
     negated_ms: i64,
     id: u64,
 }
@@ -106,24 +122,26 @@ impl Position {
         Position { negated_ms: ended_ms.saturating_neg(), id: id.cast_unsigned() }
     }
 
-    /// Reads what [`Position::parameter`] writes.
+    /// Parses the format that [`PageCursor::parameter`] produces.
     pub fn parse(text: &str) -> Option<Position> {
         let (ms, id) = text.split_once('.')?;
         Some(Position::new(ms.parse().ok()?, u64::from_str_radix(id, 16).ok()?.cast_signed()))
     }
 
-    /// The value for a URL.
+    /// Formats the cursor as the value of a URL parameter.
     pub fn parameter(self) -> String {
         format!("{}.{:x}", self.negated_ms.saturating_neg(), self.id)
     }
 }
 
 impl SessionQuery {
+    /// Returns whether a row belongs on the requested page or a later one.
     pub fn is_on_or_after_page(&self, position: Position) -> bool {
         self.after.is_none_or(|after| position > after)
     }
 
-    /// Whether the search text is part of the id or of one of `texts`.
+    /// Returns whether the search text occurs in the session ID or in one of `texts`. An empty search matches
+    /// every session.
     pub fn matches(&self, id: i64, texts: &[Option<&str>]) -> bool {
         self.find.is_empty()
             || texts.iter().flatten().any(|text| text.contains(&self.find))
@@ -131,7 +149,7 @@ impl SessionQuery {
     }
 }
 
-/// What one member knows about the sessions of a page.
+/// One member's contribution to a page of sessions.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SessionReport {
@@ -139,18 +157,19 @@ pub struct SessionReport {
     pub ended: Vec<EndedSession>,
 }
 
+/// A live session whose client is connected to the reporting member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectedSession {
     pub id: i64,
     pub client: String,
     pub identity: Option<String>,
     pub timeout_ms: u32,
-    /// The time since the client was last heard.
+    /// The time since the member last heard from the client, in milliseconds.
     pub silent_ms: u64,
     pub watches: u64,
 }
 
-/// Times are milliseconds since 1970.
+/// What one member knows about a session that has ended. Timestamps are in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndedSession {
     pub id: i64,
@@ -159,20 +178,23 @@ pub struct EndedSession {
     pub cause: SessionEnd,
     pub client: Option<String>,
     pub identity: Option<String>,
-    /// When the member that the client was connected to last heard it.
+    /// When the member to which the client was connected last heard from it.
     pub heard_ms: Option<i64>,
-    /// When the leader last heard of it.
+    /// When the leader last learned that the session was active.
     pub reported_ms: Option<i64>,
     pub timeout_ms: Option<u32>,
-    /// One of the znodes that were deleted with it. It often identifies the client best.
+    /// The path of one of the session's ephemeral znodes. It is often the best clue to which application
+    /// owned the session.
     pub ephemeral: Option<String>,
 }
 
-/// When a client was last heard, in milliseconds since 1970.
+/// When a server last heard from a client, in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Heard {
+    /// The time that the client's own member recorded.
     Exactly(i64),
-    /// By the leader's account, which lags by the time between two pings of the client's member.
+    /// The time that the leader recorded. Members report activity to the leader with their ping responses, so
+    /// the real time may be up to one ping interval earlier.
     AtTheLatest(i64),
 }
 
@@ -188,8 +210,11 @@ impl EndedSession {
         Position::new(self.ended_ms, self.id)
     }
 
+    /// Returns the best available estimate of when the client was last active.
     pub fn last_heard(&self) -> Option<Heard> {
-        // A connection that was last heard long before the leader's last report is not the client's last one.
+        // If the leader saw activity more than a session timeout after `heard_ms`, the client must have moved
+        // to another member, and `heard_ms` describes an earlier connection. Use the leader's time in that
+        // case.
         let timeout_ms = i64::from(self.timeout_ms.unwrap_or(0));
         let is_last = |heard: &i64| {
             self.reported_ms.is_none_or(|reported| reported.saturating_sub(*heard) <= timeout_ms)
@@ -197,9 +222,11 @@ impl EndedSession {
         self.heard_ms.filter(is_last).map(Heard::Exactly).or(self.reported_ms.map(Heard::AtTheLatest))
     }
 
-    /// Adds what another member knows about the same session. Returns whether that member heard the client last.
+    /// Merges another member's record of the same session into this one. Returns whether the other member
+    /// heard from the client more recently.
     pub fn merge(&mut self, other: EndedSession) -> bool {
         let is_later = other.heard_ms > self.heard_ms;
+        // Prefer the details from the client's most recent connection, but use older ones to fill gaps.
         let join = |own: &mut Option<String>, other: Option<String>| {
             if other.is_some() && (is_later || own.is_none()) {
                 *own = other;
@@ -208,6 +235,7 @@ impl EndedSession {
         join(&mut self.client, other.client);
         join(&mut self.identity, other.identity);
         join(&mut self.ephemeral, other.ephemeral);
+        // The variants of `SessionEnd` are ordered so that the greatest is the most precise.
         self.cause = self.cause.max(other.cause);
         self.heard_ms = self.heard_ms.max(other.heard_ms);
         self.reported_ms = self.reported_ms.max(other.reported_ms);
@@ -216,7 +244,8 @@ impl EndedSession {
     }
 }
 
-/// Shortens a name that a client chose to [`CONSOLE_NAME_CHARS`].
+/// Truncates a name that a client chose to [`CONSOLE_NAME_CHARS`] characters, and marks the truncation with
+/// an ellipsis.
 pub fn clip(text: &str) -> String {
     match text.char_indices().nth(CONSOLE_NAME_CHARS) {
         Some((end, _)) => text.split_at(end).0.to_owned() + "…",

@@ -1,4 +1,4 @@
-//! The sessions of the whole ensemble, live and ended, in pages.
+//! The console's paginated lists of live and ended sessions across the whole ensemble.
 
 use maud::{Markup, html};
 
@@ -8,36 +8,41 @@ use super::report::{ConnectedSession, EndedSession, Heard, Position, SessionList
 use super::units;
 use crate::types::SessionId;
 
+/// Each list with its value of the `show` URL parameter and the title of its tab.
 const LISTS: [(SessionList, &str, &str); 3] = [
     (SessionList::Live, "live", "Live"),
     (SessionList::Ended, "ended", "Expired or ended"),
     (SessionList::Closed, "closed", "Closed by the client"),
 ];
 
-/// The list that the parameter `show` names.
+/// Returns the list that a value of the `show` URL parameter selects.
 pub fn list_named(name: &str) -> Option<SessionList> {
     LISTS.iter().find(|(_, parameter, _)| *parameter == name).map(|(list, _, _)| *list)
 }
 
+/// One row in the list of live sessions.
 #[derive(Debug, Clone, Default)]
 pub struct LiveLine {
     pub id: SessionId,
-    /// The member that its client is connected to; `None` on a standalone server.
+    /// The member to which the client is connected. It is `None` on a standalone server, and if no member
+    /// reported a connection.
     pub member: Option<u64>,
     pub connection: Option<ConnectedSession>,
     pub timeout_ms: Option<i64>,
     pub ephemerals: u64,
-    /// When it expires unless its client is heard, in milliseconds from now.
+    /// The time until the session expires unless the client makes contact, in milliseconds.
     pub left_ms: Option<i64>,
 }
 
+/// One row in the list of ended sessions.
 #[derive(Debug, Clone)]
 pub struct EndedLine {
-    /// The member that last heard its client.
+    /// The member that last heard from the client.
     pub member: Option<u64>,
     pub session: EndedSession,
 }
 
+/// All data that one page of a session list displays.
 #[derive(Debug, Default)]
 pub struct SessionsPage {
     pub query: SessionQuery,
@@ -45,9 +50,9 @@ pub struct SessionsPage {
     pub total: u64,
     pub live: Vec<LiveLine>,
     pub ended: Vec<EndedLine>,
-    /// The last row, if another page follows.
+    /// The cursor of the last row, if there is a next page.
     pub next: Option<Position>,
-    /// The members that have not named their clients, and why.
+    /// The members whose clients are missing from the list, each with the reason.
     pub missing: Vec<(u64, String)>,
     /// Whether the user may end sessions.
     pub operates: bool,
@@ -73,7 +78,7 @@ impl SessionsPage {
                 button { "Find" }
             }
             @for (member, why) in &self.missing {
-                p.warning { "Member " (member) " has not named its clients: " (why) "." }
+                p.warning { "Member " (member) " did not list its clients: " (why) "." }
             }
             @if query.list == SessionList::Live { (self.live_table()) } @else { (self.ended_table()) }
             (pager(query.after.map(|_| url(current)), next))
@@ -81,6 +86,7 @@ impl SessionsPage {
     }
 
     fn live_table(&self) -> Markup {
+        // If a member did not report, a session without a known connection may be connected to that member.
         let absent = if self.missing.is_empty() { "not connected" } else { "unknown" };
         let rows = self.live.iter().map(|line| {
             let connection = line.connection.as_ref();
@@ -98,7 +104,8 @@ impl SessionsPage {
         });
         html! {
             (table(["Session", "Member", "Client", "Identity", "Timeout", "Ephemerals", "Watches", "Expires", ""], rows))
-            (note("A session expires if its client is not heard until then. Every heartbeat postpones that."))
+            (note("A session expires at the time shown unless its client makes contact first. Every \
+                 heartbeat resets the timeout."))
         }
     }
 
@@ -122,8 +129,9 @@ impl SessionsPage {
             ]
         });
         html! {
-            (table(["Session", "Ended", "Why", "Last heard", "Timeout", "Member", "Client", "Identity", "Held"], rows))
-            (note("Held is one of the session's ephemeral znodes. A member forgets ended sessions when it restarts."))
+            (table(["Session", "Ended", "Reason", "Last heard", "Timeout", "Member", "Client", "Identity", "Ephemeral"], rows))
+            (note("The Ephemeral column shows one of the znodes that the session owned. A member forgets \
+                 ended sessions when it restarts."))
         }
     }
 }

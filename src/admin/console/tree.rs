@@ -1,8 +1,7 @@
-//! The tree browser: one znode with its data, ACL and children.
+//! The console's tree browser, which shows one znode with its data, ACL and children.
 //!
-//! # Invariants
-//!
-//! * What the ACL does not let the caller see is not in [`Znode`]; this module decides nothing about rights.
+//! This module makes no access decisions. The caller checks the ACL and leaves everything that the user may
+//! not see out of the [`ZnodeView`].
 
 use maud::{Markup, html};
 
@@ -12,26 +11,26 @@ use crate::limits::{CONSOLE_ANCESTOR_BYTES, CONSOLE_JSON_DEPTH, CONSOLE_PATH_CHA
 use crate::types::decision::RecordsOfZnode;
 use crate::types::{Acl, Owner, SessionId, Stat, perms};
 
-/// A znode, as far as the caller may see it.
+/// The parts of a znode that the user is allowed to see.
 #[derive(Debug, Clone)]
 pub enum Znode {
     Missing,
-    /// Its ACL does not let the caller read it.
+    /// The znode exists, but its ACL does not allow the user to read it.
     Forbidden {
-        /// Its ACL, if the caller may see that.
+        /// The znode's ACL, if the user is allowed to see it.
         acl: Option<Vec<Acl>>,
     },
     Shown {
         stat: Stat,
         owner: Owner,
-        /// The first bytes of its data; `None` without data.
+        /// The first bytes of the znode's data, or `None` if it has no data.
         data: Option<Vec<u8>>,
         acl: Vec<Acl>,
         children: ChildPage,
     },
 }
 
-/// One page of a znode's children, in the order of their names.
+/// One page of a znode's children, sorted by name.
 #[derive(Debug, Clone, Default)]
 pub struct ChildPage {
     /// The number of children on earlier pages.
@@ -43,7 +42,7 @@ pub struct ChildPage {
 #[derive(Debug, Clone)]
 pub struct Child {
     pub name: String,
-    /// `None` if the caller may not read it.
+    /// The child's details, or `None` if the user is not allowed to read the child.
     pub summary: Option<ChildSummary>,
 }
 
@@ -54,17 +53,17 @@ pub struct ChildSummary {
     pub owner: Owner,
 }
 
-/// A search below a znode.
+/// The result of a search by name among the descendants of a znode.
 #[derive(Debug)]
 pub struct Search<'a> {
-    /// A part of the name.
+    /// The text that a znode's name must contain.
     pub part: &'a str,
     pub paths: Vec<String>,
-    /// There may be more.
+    /// Whether the search stopped early, in which case there may be more matches.
     pub cut: bool,
 }
 
-/// The audit log's records of a znode.
+/// Renders the most recent audit records of a znode.
 pub fn audit_trail(records: &RecordsOfZnode) -> Markup {
     let rows = records.newest.iter().map(|record| {
         [&record.time, &record.who, &record.address, &record.operation, &record.result]
@@ -72,25 +71,29 @@ pub fn audit_trail(records: &RecordsOfZnode) -> Markup {
     });
     html! {
         h2 { "Audit trail" }
-        (table(["Time", "Who", "From", "Operation", "Result"], rows))
+        (table(["Time", "User", "Address", "Operation", "Result"], rows))
         @if records.cut { (note("There may be older records in the audit files.")) }
     }
 }
 
-/// The page; data `as_hex`, or as it can be read best.
+/// Renders the page for the znode at `path`, with the search results in `found` if there was a search.
+///
+/// With `as_hex` the data is shown as a hex dump. Otherwise it is shown in the most readable form that fits
+/// it: indented JSON, text, or a hex dump.
 pub fn tree(path: &str, znode: &Znode, as_hex: bool, found: Option<&Search<'_>>) -> Markup {
     html! {
         p { (breadcrumbs(path)) }
         (forms(path, found.map_or("", |found| found.part)))
         @if let Some(found) = found {
-            h2 { "Found below " (path) }
+            h2 { "Search results under " (path) }
             div.scroll { (table(["Znode"], found.paths.iter().map(|path| [Cell::znode(path)]))) }
-            @if found.cut { (note("There may be more: search further down, or for more of the name.")) }
+            @if found.cut { (note("There may be more matches. Search from a deeper znode, or enter more of the name.")) }
         }
         @match znode {
             Znode::Missing => { (note("There is no such znode.")) }
             Znode::Forbidden { acl } => {
-                (note("Its ACL does not let you read it. Log in as a user whom it names, or use oxkeeper shell."))
+                (note("The znode's ACL does not allow you to read it. Log in as a user who has read \
+                     permission, or use oxkeeper shell."))
                 @if let Some(acl) = acl { h2 { "ACL" } (acl_table(acl)) }
             }
             Znode::Shown { stat, owner, data, acl, children } => {
@@ -119,7 +122,8 @@ fn children_table(path: &str, page: &ChildPage, total: u64) -> Markup {
     });
     let url = |query: &str| format!("/console/tree?path={}{query}#children", encode(path));
     let next = page.children.last().filter(|_| page.has_more).map(|last| {
-        // A request cannot carry a name of any length. A prefix only repeats a row.
+        // A very long name would not fit into the URL, so use a prefix of it. A prefix sorts before the full
+        // name, so at worst the next page repeats rows and never skips any.
         let after: String = last.name.chars().take(CONSOLE_PATH_CHARS).collect();
         url(&format!("&after={}", encode(&after)))
     });
@@ -149,7 +153,10 @@ fn kind(owner: Owner) -> String {
     }
 }
 
-/// The path with links to its ancestors: to the first ones, as far as [`CONSOLE_ANCESTOR_BYTES`] go, and to its parent.
+/// Renders the path with links to its ancestors.
+///
+/// Each link repeats the path up to that ancestor, so the total size would grow quadratically with the depth.
+/// Once the links have used [`CONSOLE_ANCESTOR_BYTES`], only the direct parent is still linked.
 fn breadcrumbs(path: &str) -> Markup {
     let mut ancestor = String::new();
     let mut linked_bytes = 0;
@@ -171,7 +178,7 @@ fn breadcrumbs(path: &str) -> Markup {
     }
 }
 
-/// The way to any path, and the search below this one.
+/// Renders two forms: one to jump to any path, and one to search below the current znode.
 fn forms(path: &str, part: &str) -> Markup {
     html! {
         div.forms {
@@ -182,18 +189,20 @@ fn forms(path: &str, part: &str) -> Markup {
             form action="/console/tree" method="get" {
                 input type="hidden" name="path" value=(path);
                 input name="find" value=(part) placeholder="part of a name" aria-label="Part of a name";
-                button { "Find below" }
+                button { "Search subtree" }
             }
         }
     }
 }
 
+/// Renders a znode's data. `data` may be only a prefix of it, and `length` is its full size in bytes.
 fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> Markup {
     let Some(data) = data.filter(|data| !data.is_empty()) else { return note("none") };
     let shown = match std::str::from_utf8(data) {
         _ if as_hex => hex(data),
         Ok(text) => indented(text).unwrap_or_else(|| text.to_owned()),
-        // The cut may have gone through a character.
+        // The data is valid UTF-8 except for an incomplete character at the end, which can happen when it is
+        // truncated for display. Show the valid part as text.
         Err(e) if e.error_len().is_none() => {
             String::from_utf8_lossy(data.get(..e.valid_up_to()).unwrap_or(&[])).into_owned()
         }
@@ -211,8 +220,11 @@ fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> Mark
     }
 }
 
-/// JSON with a line for each value, every token as it was written; `None` for any other text, and for JSON that
-/// is nested too deeply.
+/// Reformats a JSON object or array with one value per line. Returns `None` if the text is anything else, or
+/// if it is nested too deeply.
+///
+/// Only the whitespace between tokens changes, so the order of keys and the spelling of numbers are
+/// preserved.
 fn indented(text: &str) -> Option<String> {
     let text = text.trim();
     if !text.starts_with(['{', '[']) || serde_json::from_str::<serde::de::IgnoredAny>(text).is_err() {
@@ -226,6 +238,7 @@ fn indented(text: &str) -> Option<String> {
     };
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
+        // Copy string literals unchanged. An unescaped quote ends the literal.
         if quoted {
             out.push(c);
             quoted = escaped || c != '"';
@@ -237,6 +250,7 @@ fn indented(text: &str) -> Option<String> {
             '{' | '[' => {
                 out.push(c);
                 while chars.next_if(|c| c.is_whitespace()).is_some() {}
+                // An empty object or array stays on one line.
                 if !matches!(chars.peek(), Some('}' | ']')) {
                     depth += 1;
                     if depth > CONSOLE_JSON_DEPTH {
@@ -248,6 +262,7 @@ fn indented(text: &str) -> Option<String> {
                 }
             }
             '}' | ']' => {
+                // The text was validated above, so the brackets are balanced and this cannot underflow.
                 depth -= 1;
                 line(&mut out, depth);
                 out.push(c);
@@ -266,6 +281,7 @@ fn indented(text: &str) -> Option<String> {
     Some(out)
 }
 
+/// Formats data as a hex dump with 16 bytes per line.
 fn hex(data: &[u8]) -> String {
     let lines = data.chunks(16).enumerate().map(|(n, chunk)| {
         let bytes: Vec<String> = chunk.iter().map(|b| format!("{b:02x}")).collect();
@@ -278,25 +294,26 @@ fn hex(data: &[u8]) -> String {
 
 fn acl_table(acl: &[Acl]) -> Markup {
     let rows = acl.iter().take(CONSOLE_ROWS).map(|entry| {
+        // Highlight entries that allow everyone to do more than read.
         let is_open = entry.id.scheme == "world" && entry.perms & !perms::READ != 0;
         let id = format!("{}:{}", entry.id.scheme, entry.id.id);
         let who = if is_open { Cell::Bad(id) } else { Cell::text(id) };
         [who, Cell::Code(letters(entry.perms)), Cell::text(in_words(entry))]
     });
     html! {
-        div.scroll { (table(["Identity", "Rights", "In words"], rows)) }
+        div.scroll { (table(["Identity", "Permissions", "Description"], rows)) }
         @if acl.len() > CONSOLE_ROWS {
             p.note { (units::count(CONSOLE_ROWS as u64)) " of " (units::count(acl.len() as u64)) " entries are shown" }
         }
     }
 }
 
-/// What an entry allows, as one would say it.
+/// Describes an ACL entry as an English sentence.
 fn in_words(entry: &Acl) -> String {
     let who = match (entry.id.scheme.as_str(), entry.id.id.as_str()) {
         ("world", _) => "everybody".to_owned(),
-        ("auth", _) => "whoever made it".to_owned(),
-        ("ip", address) => format!("whoever comes from {address}"),
+        ("auth", _) => "the creator".to_owned(),
+        ("ip", address) => format!("clients from {address}"),
         ("digest", id) => id.split(':').next().unwrap_or(id).to_owned(),
         (_, id) => id.to_owned(),
     };
@@ -318,7 +335,7 @@ fn in_words(entry: &Acl) -> String {
     }
 }
 
-/// `cdrwa`, as zkCli prints rights.
+/// Formats permission bits as the letters `cdrwa`, as zkCli does.
 fn letters(of: i32) -> String {
     let all = [
         (perms::CREATE, 'c'),
@@ -346,7 +363,7 @@ fn stat_facts(stat: &Stat, owner: Owner) -> Markup {
     if let Owner::Session(id) = owner {
         let target = format!("/console/sessions?find={}", SessionId(id));
         rows.push(("Ephemeral owner", Cell::Code(SessionId(id).to_string())));
-        rows.push(("Its client", Cell::Link { target, text: "show the session" }));
+        rows.push(("Owner's client", Cell::Link { target, text: "show the session" }));
     }
     facts(&rows)
 }

@@ -1,8 +1,8 @@
-//! Numbers as people read them.
+//! Formats counts, sizes, durations and timestamps for display in the console.
 
 use crate::types::java::java_iso8601;
 
-/// A count with separators: `1,500`.
+/// Formats a count with thousands separators, such as `1,500`.
 pub fn count(n: u64) -> String {
     let digits = n.to_string();
     let mut out = String::new();
@@ -15,13 +15,14 @@ pub fn count(n: u64) -> String {
     out
 }
 
-/// A size in decimal units: `1.1 MB`.
+/// Formats a size in decimal units, such as `1.1 MB`.
 pub fn bytes(n: u64) -> String {
     if n < 1000 {
         return format!("{n} B");
     }
     let mut value = n as f64 / 1000.0;
     for unit in ["kB", "MB", "GB"] {
+        // From 999.95 on, the value would be rounded to `1000.0`, so the next unit is used instead.
         if value < 999.95 {
             return format!("{value:.1} {unit}");
         }
@@ -30,7 +31,7 @@ pub fn bytes(n: u64) -> String {
     format!("{value:.1} TB")
 }
 
-/// A measurement with about three significant digits.
+/// Formats a number with about three significant digits and without trailing zeros.
 pub fn decimal(value: f64) -> String {
     let text = match value {
         100.0.. => return count(value.round() as u64),
@@ -40,7 +41,7 @@ pub fn decimal(value: f64) -> String {
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-/// A duration in its two largest units.
+/// Formats a duration with its two largest units, such as `2 h 1 min`. Fractions of a second are dropped.
 pub fn span(ms: i64) -> String {
     let seconds = ms / 1000;
     match (seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60) {
@@ -51,7 +52,8 @@ pub fn span(ms: i64) -> String {
     }
 }
 
-/// A duration that is usually short, with fractions of a second.
+/// Formats a duration that is usually short, such as `250 ms` or `10.4 s`. A negative duration is shown as
+/// zero.
 pub fn short_span(ms: i64) -> String {
     match ms.max(0) {
         ms @ ..1000 => format!("{ms} ms"),
@@ -60,12 +62,12 @@ pub fn short_span(ms: i64) -> String {
     }
 }
 
-/// `2026-11-20 08:14:32`, in UTC.
+/// Formats a timestamp in UTC, such as `2026-11-20 08:14:32`.
 pub fn date_time(wall_ms: i64) -> String {
     java_iso8601(wall_ms).split(',').next().unwrap_or_default().to_owned()
 }
 
-/// `08:14:32`, in UTC.
+/// Formats the time of day of a timestamp in UTC, such as `08:14:32`.
 pub fn time_of_day(wall_ms: i64) -> String {
     date_time(wall_ms).rsplit(' ').next().unwrap_or_default().to_owned()
 }

@@ -1,4 +1,5 @@
-//! What this server's clients use: requests, limits, parts of the tree, and watches.
+//! The console's Usage and Watches pages, which show the load that clients put on this server: their
+//! requests, their use of the configured limits, the largest subtrees, and their watches.
 
 use maud::{Markup, html};
 
@@ -9,29 +10,33 @@ use crate::admin::status::WatchSummary;
 use crate::metrics::top::Seen;
 use crate::types::usage::LargeZnode;
 
+/// The load that clients put on this server.
 #[derive(Debug, Default)]
 pub struct Demand {
     /// The clients that send the most requests.
     pub clients: Vec<Seen>,
-    /// The beginnings of the paths that are requested most.
+    /// The path prefixes that are requested most often.
     pub prefixes: Vec<Seen>,
     pub limits: Vec<LimitLine>,
 }
 
-/// One `limit.<name>`.
+/// The current use of one configured limit, that is, of all `limit.<name>.*` keys with the same name.
 #[derive(Debug)]
 pub struct LimitLine {
     pub name: String,
-    /// The identity or path that it applies to.
+    /// The identity or path to which the limit applies.
     pub subject: String,
     pub figures: Vec<LimitFigure>,
+    /// Number of requests that the limit has delayed.
     pub delayed: u64,
+    /// Number of requests, watches and connections that the limit has refused.
     pub refused: u64,
 }
 
+/// The configured value and the current use of one `limit.<name>.*` key.
 #[derive(Debug)]
 pub struct LimitFigure {
-    /// The last part of its key.
+    /// The last component of the configuration key, such as `reads`.
     pub key: &'static str,
     pub unit: Unit,
     pub limit: u64,
@@ -57,32 +62,34 @@ impl Unit {
     }
 }
 
+/// Renders the Usage page.
 pub fn usage(facts: &UsageFacts, demand: &Demand) -> Markup {
     let counts = |head: &str, seen: &[Seen]| {
         table(
-            [head, "Requests, about"],
+            [head, "Requests (estimated)"],
             seen.iter().map(|seen| [Cell::text(&*seen.key), Cell::count(seen.count)]),
         )
     };
     html! {
         h2 { "Limits" }
         (limits(&demand.limits))
-        h2 { "Who sends the most requests" }
+        h2 { "Busiest clients and paths" }
         div.columns { div { (counts("Client", &demand.clients)) } div { (counts("Path", &demand.prefixes)) } }
-        (note("Estimated from a sample of this server's requests. Old requests count less and less."))
-        h2 { "What is stored" }
+        (note("Estimated from a sample of this server's requests. Older requests gradually lose weight."))
+        h2 { "Largest subtrees" }
         (stored(facts))
-        h2 { "What comes near jute.maxbuffer (" (units::bytes(facts.max_buffer)) ")" }
+        h2 { "Znodes closest to jute.maxbuffer (" (units::bytes(facts.max_buffer)) ")" }
         (large("Largest data", &facts.large.data, facts.max_buffer))
         (large("Longest lists of children", &facts.large.lists, facts.max_buffer))
-        (note("Clients drop their connection at a longer reply. Anything below 4 kB is not listed."))
+        (note("A client drops its connection if a reply exceeds jute.maxbuffer. Sizes below 4 kB are not \
+             listed."))
     }
 }
 
 fn limits(limits: &[LimitLine]) -> Markup {
     let rows = limits.iter().flat_map(|line| {
         line.figures.iter().enumerate().map(move |(at, figure)| {
-            // The counters belong to the whole limit.
+            // The counters cover all keys of a limit together, so show them only in its first row.
             let once = |count| if at == 0 { Cell::count(count) } else { Cell::Empty };
             [
                 Cell::text(format!("limit.{}.{}", line.name, figure.key)),
@@ -96,22 +103,25 @@ fn limits(limits: &[LimitLine]) -> Markup {
         })
     });
     html! {
-        (table(["Limit", "Applies to", "Value", "In use", "Share", "Waited", "Refused"], rows))
+        (table(["Limit", "Applies to", "Value", "In use", "Utilization", "Delayed", "Refused"], rows))
         @if !limits.is_empty() {
-            (note("Use on this server, over the last few seconds. Where each client has its own allowance, the highest use is shown."))
+            (note("The figures cover this server over the last few seconds. If a limit gives each client \
+                 its own allowance, the client with the highest use is shown."))
         }
     }
 }
 
+/// Renders a table of large znodes with their sizes relative to `jute.maxbuffer`, or nothing if there are
+/// none.
 fn large(title: &str, znodes: &[LargeZnode], max_buffer: u64) -> Markup {
     let rows = znodes.iter().map(|znode| {
         let share = Cell::Share { used: znode.bytes, limit: max_buffer };
         [Cell::znode(&znode.path), Cell::count(znode.children), Cell::bytes(znode.bytes), share]
     });
-    html! { @if !znodes.is_empty() { (table([title, "Children", "Size", "Share"], rows)) } }
+    html! { @if !znodes.is_empty() { (table([title, "Children", "Size", "Share of maximum"], rows)) } }
 }
 
-/// The whole tree, and its largest parts.
+/// Renders the total size of the tree and a table of its largest subtrees.
 fn stored(facts: &UsageFacts) -> Markup {
     let rows = facts.largest.iter().map(|part| {
         [
@@ -124,24 +134,26 @@ fn stored(facts: &UsageFacts) -> Markup {
     });
     html! {
         p { (units::count(facts.all.znodes)) " znodes with " (units::bytes(facts.all.bytes)) " of data" }
-        (table(["Below", "Znodes", "Data", "Writes", "Sessions"], rows))
+        (table(["Subtree", "Znodes", "Data", "Writes", "Sessions"], rows))
         (note(
-            "The largest parts of the first two levels. All counts are of what lies below the path, at any depth: \
-             writes since this server loaded its tree, and sessions with ephemerals there."
+            "The table lists the largest subtrees in the first two levels. Each row counts all \
+             descendants of the path. Writes are counted since this server loaded its tree. Sessions is \
+             the number of sessions that own ephemeral znodes in the subtree."
         ))
-        @if facts.cut { (note("These levels are too wide to be examined completely: a larger part may be missing.")) }
+        @if facts.cut { (note("These levels have too many znodes to scan completely, so a larger subtree may be missing \
+             from the table.")) }
     }
 }
 
-/// A watched path.
+/// One row on the Watches page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WatchLine {
     pub path: String,
-    /// Sessions that watch its data.
+    /// Number of sessions that have a data watch on the path.
     pub sessions: u64,
 }
 
-/// The page of watches.
+/// Renders the Watches page.
 pub fn watches(summary: WatchSummary, lines: &[WatchLine]) -> Markup {
     let count = |n: usize| units::count(n as u64);
     let rows = lines.iter().map(|line| [Cell::znode(&line.path), Cell::count(line.sessions)]);

@@ -1,9 +1,11 @@
-//! Answers of the members of an ensemble, and of a server cut off from it.
+//! Golden tests for the responses of a leader, a follower, an observer, and a read-only server that has lost
+//! contact with its ensemble.
 
 use super::*;
 use crate::types::ServerRole;
 
-/// Member `id` of the recorded ensemble.
+/// Returns member `id` of the ensemble from which the responses were recorded. `size` is the size of each
+/// data directory, and `membership` selects whether `conf` prints the member list.
 fn member(id: u16, mode: ServerRole, size: u64, membership: bool) -> Fixture {
     let mut server = empty();
     let members = "server.1=127.0.0.1:2881:3881:participant;127.0.0.1:2181\n\

@@ -1,6 +1,9 @@
-//! Answers compared with those of a Java ZooKeeper 3.9.5 (`tests/data/fourlw`):
-//! `empty-` from a fresh standalone server, `used-` after two sessions worked
-//! on it. Only the build in the version differs.
+//! Golden tests that compare the responses to four-letter words with output recorded from Apache ZooKeeper
+//! 3.9.5.
+//!
+//! The recordings are in `tests/data/fourlw`. The `empty-*` files come from a freshly started standalone
+//! server, and the `used-*` files come from that server after two sessions had used it. The only permitted
+//! difference is the build information in the version string.
 
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
@@ -14,6 +17,7 @@ use crate::types::{Instant, ServerRole, SessionId, Zxid};
 
 const JAVA_VERSION: &str = "3.9.5-293c895a8d966a3ecb92872be4a1daf87d725da2, built on 2026-02-11 20:18 UTC";
 
+/// Loads a recorded response and replaces ZooKeeper's version string with Oxkeeper's.
 macro_rules! golden {
     ($name:literal) => {
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/fourlw/", $name, ".txt"))
@@ -23,7 +27,7 @@ macro_rules! golden {
 
 mod ensemble;
 
-/// A server whose facts are given.
+/// A fake server that reports fixed values.
 struct Fixture {
     serving: bool,
     status: ServerStatus,
@@ -120,7 +124,7 @@ fn row(port: u16, interest_ops: u32, received: u64, sent: u64) -> ConnectionRow 
     ConnectionRow { peer, interest_ops, outstanding: 0, received, sent, session: None }
 }
 
-/// The server of the `empty-` texts.
+/// Returns a server in the state in which the `empty-*` files were recorded.
 fn empty() -> Fixture {
     let mut status = ServerStatus::of(ServerRole::Standalone, &Metrics::default().stats);
     (status.received, status.sent, status.connections, status.node_count) = (3, 3, 1, 5);
@@ -188,7 +192,7 @@ fn session(id: SessionId, operation: &'static str, established_ms: i64) -> Conne
     }
 }
 
-/// The server of the `used-` texts.
+/// Returns a server in the state in which the `used-*` files were recorded.
 fn used() -> Fixture {
     let mut server = empty();
     let status = &mut server.status;
@@ -274,7 +278,8 @@ fn a_used_server_answers_as_zookeeper() {
     assert_eq!(text(Word::Stat, &server), golden!("used-stat"));
 }
 
-/// Keys of `mntr` and whether each has a double, sorted.
+/// Returns the sorted keys of an `mntr` response, each with a flag for whether its value is a floating-point
+/// number. Tests use this where the values themselves are not reproducible.
 fn shapes(mntr: &str) -> Vec<(&str, bool)> {
     let lines = mntr.lines().filter_map(|line| line.split_once('\t'));
     let mut all: Vec<_> =
