@@ -1,9 +1,10 @@
-//! The ACL check, the fix-up of lists that clients send, and masking.
+//! Checks permissions against ACLs, validates the ACLs that clients send, and masks password hashes in ACLs
+//! that are returned to clients.
 //!
 //! # Invariants
 //!
-//! * An empty list on a znode allows everything (ZooKeeper's rule for trees older than ACLs).
-//! * `super` passes every check of a znode's ACL, and nothing else.
+//! * An empty ACL on a znode allows everything. This is ZooKeeper's rule for data that predates ACLs.
+//! * A `super` identity passes every check of a znode's ACL, but does not bypass any other check.
 
 use super::Providers;
 use crate::limits::{ACL_COMPARED_PAIRWISE, ACL_ENTRIES_A_UNIT, ACL_ID_BYTES_AN_ENTRY};
@@ -12,26 +13,26 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Whose rights are asked about.
+/// The client whose permissions are being checked.
 #[derive(Clone, Copy, Debug)]
 pub struct Caller<'a> {
-    /// The server's schemes.
+    /// The server's authentication schemes.
     pub providers: &'a Providers,
-    /// What the connection has proven.
+    /// The identities of the client's connection.
     pub identities: &'a [Id],
 }
 
-/// Has somebody proven to be a super user?
+/// Returns whether the identities include that of a super user.
 pub fn is_super(identities: &[Id]) -> bool {
     identities.iter().any(|id| id.scheme == "super")
 }
 
-/// Does the list give the caller at least one of the bits of `perms`?
+/// Returns whether the ACL `list` grants the caller at least one of the permission bits in `perms`.
 pub fn any_of(list: &[Acl], perms: i32, caller: Caller<'_>) -> bool {
     if caller.providers.skip_acl || list.is_empty() {
         return true;
     }
-    // The common case first: a world-readable node decides without looking at identities.
+    // Check the common case first: a `world:anyone` entry grants access whatever the caller's identities are.
     let granted = |a: &Acl| a.perms & perms != 0;
     if list.iter().any(|a| granted(a) && a.id.scheme == "world" && a.id.id == "anyone") {
         return true;
@@ -43,7 +44,9 @@ pub fn any_of(list: &[Acl], perms: i32, caller: Caller<'_>) -> bool {
     if list.len().min(caller.identities.len()) <= ACL_COMPARED_PAIRWISE {
         return entries.any(|entry| caller.identities.iter().any(|held| matches(held, entry, caller)));
     }
-    // A client can add hundreds of digests. Like certificates they match only an equal id, so they can be searched.
+    // A client can add hundreds of digest identities, so comparing each with every entry would take quadratic
+    // time. `digest` and `x509` identities match only an identical ID, so they can be sorted and binary
+    // searched.
     let is_exact = |held: &&Id| matches!(held.scheme.as_str(), "digest" | "x509");
     let others: Vec<&Id> = caller.identities.iter().filter(|held| !is_exact(held)).collect();
     let mut exact: Vec<_> = caller.identities.iter().filter(is_exact).map(search_key).collect();
@@ -54,13 +57,14 @@ pub fn any_of(list: &[Acl], perms: i32, caller: Caller<'_>) -> bool {
     })
 }
 
-/// Orders identities by their last bytes first. A digest ends with its hash, so nearly every step of a search compares
-/// two integers instead of two pairs of strings.
+/// Returns a sort key that starts with the last eight bytes of the ID. A digest ID ends with a hash, so
+/// nearly every step of a search compares two integers instead of two pairs of strings.
 fn search_key(id: &Id) -> (u64, &Id) {
     (id.id.as_bytes().last_chunk().map_or(0, |tail| u64::from_le_bytes(*tail)), id)
 }
 
-/// The units of work of [`any_of`] in the worst case. It is 0 for lists and callers of the usual size.
+/// Returns the worst-case cost of [`any_of`] in work units. The cost is 0 for ACLs and identity lists of
+/// typical size.
 fn check_cost(list: &[Acl], caller: Caller<'_>) -> u64 {
     if caller.providers.skip_acl {
         return 0;
@@ -73,23 +77,25 @@ fn check_cost(list: &[Acl], caller: Caller<'_>) -> u64 {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CheckOutcome {
     pub is_allowed: bool,
-    /// The units of work that the check took.
+    /// The cost of the check, in work units.
     pub cost: u64,
 }
 
 impl CheckOutcome {
-    /// Runs [`any_of`].
+    /// Runs [`any_of`] and computes its cost.
     #[inline]
     pub fn of(list: &[Acl], perms: i32, caller: Caller<'_>) -> CheckOutcome {
         CheckOutcome { is_allowed: any_of(list, perms, caller), cost: check_cost(list, caller) }
     }
 }
 
-/// The permission checks of one request. Adds up their cost, so that a step can stop in time, and remembers the verdicts
-/// of expensive ones, because the parts of a multi tend to check the same list again and again.
+/// Tracks the permission checks of one request.
+///
+/// It adds up their cost, so that the caller can yield when its work budget is used up. It also caches the
+/// results of expensive checks, because the operations in a multi often check the same ACL many times.
 #[derive(Debug, Default)]
 pub struct AclChecks {
-    /// By the address of the list and the permission bits.
+    /// The cached results, keyed by the memory address of the ACL and the permission bits.
     verdicts: RefCell<BTreeMap<(usize, i32), Verdict>>,
     cost: Cell<u64>,
 }
@@ -97,17 +103,18 @@ pub struct AclChecks {
 #[derive(Debug)]
 struct Verdict {
     is_allowed: bool,
-    /// Keeps another list from being allocated at the same address.
+    /// Keeps the ACL alive, so that no other ACL can be allocated at the address that is used as the key.
     _list: Arc<[Acl]>,
 }
 
 impl AclChecks {
-    /// Like [`any_of`]. `caller` must be the same in all calls until [`AclChecks::forget_verdicts`].
+    /// Like [`any_of`], but uses the cache. `caller` must be the same in all calls until
+    /// [`AclChecks::clear_cache`] is called.
     pub fn any_of(&self, list: &Arc<[Acl]>, perms: i32, caller: Caller<'_>) -> bool {
         self.check_once(list, perms, || CheckOutcome::of(list, perms, caller))
     }
 
-    /// Like [`AclChecks::any_of`], but gets a verdict that it does not remember from `check`.
+    /// Returns the cached result for `list` and `perms`, or calls `check` if there is none.
     #[inline]
     pub fn check_once(&self, list: &Arc<[Acl]>, perms: i32, check: impl FnOnce() -> CheckOutcome) -> bool {
         let key = (list.as_ptr().addr(), perms);
@@ -116,13 +123,14 @@ impl AclChecks {
         }
         let CheckOutcome { is_allowed, cost } = check();
         self.cost.set(self.cost.get() + cost);
+        // Cheap checks are not cached, so a typical request does not allocate here.
         if cost > 0 && !mutant::on("acl-checks-unbounded") {
             self.verdicts.borrow_mut().insert(key, Verdict { is_allowed, _list: list.clone() });
         }
         is_allowed
     }
 
-    /// Prepares for the request of another caller.
+    /// Discards the cached results. Must be called before checking the request of a different caller.
     #[inline]
     pub fn forget_verdicts(&self) {
         let mut verdicts = self.verdicts.borrow_mut();
@@ -131,7 +139,7 @@ impl AclChecks {
         }
     }
 
-    /// The units of work since the last [`AclChecks::take_cost`].
+    /// Returns the work units accumulated since the last call to [`AclChecks::take_cost`].
     #[inline]
     pub fn cost(&self) -> u64 {
         self.cost.get()
@@ -143,7 +151,8 @@ impl AclChecks {
     }
 }
 
-/// Does the list give the caller each of the bits of `perms`, possibly from several entries?
+/// Returns whether the ACL `list` grants the caller all of the permission bits in `perms`. Different bits may
+/// be granted by different entries.
 pub fn all_of(list: &[Acl], perms: i32, caller: Caller<'_>) -> bool {
     (0..32).map(|bit| 1i32 << bit).filter(|bit| perms & bit != 0).all(|bit| any_of(list, bit, caller))
 }
@@ -152,17 +161,20 @@ fn matches(held: &Id, entry: &Acl, caller: Caller<'_>) -> bool {
     held.scheme == entry.id.scheme && caller.providers.matches(&held.scheme, &held.id, &entry.id.id)
 }
 
-/// A client's list after fix-up, or the verdict INVALIDACL.
+/// The result of [`fix_up`]: the ACL to store, or an error that the client receives as `INVALIDACL`.
 pub type Fixup = Result<Vec<Acl>, InvalidAcl>;
 
-/// The list is empty, names an unknown scheme or an invalid id, or `auth` without an authenticated identity or with
-/// more of them than there is room for.
+/// The error for an ACL that is empty, or that has an entry with an unknown scheme or an invalid ID. An
+/// `auth` entry is also invalid if the caller has no authenticated identity, or if its expansion would be too
+/// large.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct InvalidAcl;
 
-/// Expands and checks a list that a client sends (`PrepRequestProcessor.fixupACL`): exact
-/// duplicates are removed, order is kept, `auth` becomes every authenticated identity. The expanded entries
-/// may take up to `room` bytes, which is reduced by their size.
+/// Validates and expands an ACL from a client, like ZooKeeper's `PrepRequestProcessor.fixupACL`.
+///
+/// Exact duplicates are removed, and the order is preserved. Each `auth` entry is replaced by one entry for
+/// every authenticated identity of the caller. These new entries may take up to `room` bytes, and their size
+/// is subtracted from `room`.
 pub fn fix_up(list: &[Acl], caller: Caller<'_>, room: &mut usize) -> Fixup {
     let mut seen = BTreeSet::new();
     let mut fixed = Vec::with_capacity(list.len());
@@ -188,6 +200,7 @@ fn expand_auth(
 ) -> Result<(), InvalidAcl> {
     let before = out.len();
     for id in caller.identities.iter().filter(|i| caller.providers.authenticates(&i.scheme)) {
+        // An encoded entry has three 4-byte fields: the permissions and the lengths of the two strings.
         let bytes = 12 + id.scheme.len() + id.id.len();
         *room = room.checked_sub(bytes).ok_or(InvalidAcl)?;
         out.push(Acl { perms, id: id.clone() });
@@ -195,7 +208,8 @@ fn expand_auth(
     if out.len() == before && !mutant::on("auth-empty") { Err(InvalidAcl) } else { Ok(()) }
 }
 
-/// A list as a caller without ADMIN sees it: digest hashes are replaced by `x`.
+/// Returns the ACL as it is shown to a caller without the `ADMIN` permission, with the hash in each digest ID
+/// replaced by `x`.
 pub fn masked(list: &[Acl]) -> Vec<Acl> {
     let mask = |a: &Acl| match a.id.id.split_once(':') {
         Some((user, _)) if a.id.scheme == "digest" => {
@@ -259,7 +273,7 @@ mod tests {
             let mut room = 60;
             let twice = [acl(1, "auth", ""), acl(2, "auth", "")];
             assert_eq!(fix_up(&twice, c, &mut room).map(|fixed| fixed.len()), Ok(2));
-            assert_eq!(fix_up(&twice, c, &mut room), Err(InvalidAcl), "what is left is not enough");
+            assert_eq!(fix_up(&twice, c, &mut room), Err(InvalidAcl), "the remaining room is too small for a second expansion");
         });
         with(&[("ip", "1.2.3.4")], |c| {
             assert_eq!(fix_up(&[acl(31, "auth", "")], c, &mut 1000), Err(InvalidAcl))

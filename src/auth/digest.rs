@@ -1,8 +1,7 @@
-//! The `digest` scheme: `user:base64(hash("user:password"))`.
+//! The `digest` scheme, whose IDs have the form `user:base64(hash("user:password"))`.
 //!
-//! # Invariants
-//!
-//! * The hash is over the whole text: everything behind the first colon is password.
+//! The hash covers the whole credential string. The user name ends at the first colon, so a password may
+//! contain colons.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -11,7 +10,7 @@ use sha3::digest::ExtendableOutput;
 
 pub use crate::config::settings::DigestAlgorithm;
 
-/// The identity of `user:password`.
+/// Returns the digest ID for credentials of the form `user:password`.
 pub fn generate(algorithm: DigestAlgorithm, user_password: &str) -> String {
     let user = user_password.split(':').next().unwrap_or_default();
     let hash = match algorithm {
@@ -44,7 +43,8 @@ fn encoded_with_length<D: ExtendableOutput + Default, const BYTES: usize>(text: 
     STANDARD.encode(hash)
 }
 
-/// Exactly two parts at colons, trailing empty parts dropped (Java's `String.split`).
+/// Returns whether `id` consists of exactly two colon-separated parts. Trailing empty parts are not counted,
+/// because Java's `String.split` drops them.
 pub fn valid(id: &str) -> bool {
     let mut parts: Vec<&str> = id.split(':').collect();
     while parts.len() > 1 && parts.last() == Some(&"") {
@@ -59,11 +59,12 @@ mod tests {
 
     #[test]
     fn digests_are_javas() {
-        // The example of ZooKeeper's administrator's guide.
+        // This is the example from ZooKeeper's administrator's guide.
         assert_eq!(generate(DigestAlgorithm::Sha1, "super:admin"), "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=");
     }
 
-    /// The tests of settings compare with the installed JDK, which may be too old to have SHAKE.
+    /// Uses fixed values, because the tests of the settings compare with the installed JDK, which may be too
+    /// old to support SHAKE.
     #[test]
     fn sha3_and_shake_match_known_values() {
         for (name, hash) in [

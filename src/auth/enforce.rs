@@ -1,27 +1,30 @@
-//! What the settings demand of every session, and which settings exclude each other.
+//! Determines which authentication the settings require of every session, and rejects settings that conflict
+//! with krb5.conf.
 //!
-//! Secure mode is `sessionRequireClientSASLAuth=true`, or `enforce.auth.enabled=true` with `sasl` among
-//! `enforce.auth.schemes`: then nobody is served without a login, and sessions without one are capped.
+//! The server is in *secure mode* if `sessionRequireClientSASLAuth=true`, or if `enforce.auth.enabled=true`
+//! and `enforce.auth.schemes` includes `sasl`. In secure mode, clients must authenticate before they are
+//! served, and the number of unauthenticated sessions is limited.
 //!
-//! # Invariants
-//!
-//! * What would let somebody through in secure mode is refused at start, not warned about: here what depends
-//!   on krb5.conf, by the configuration's own rules everything else.
+//! A configuration that would undermine secure mode prevents startup instead of causing a warning. The checks
+//! that depend on krb5.conf are in this module, and all others are in the `config` module.
 
 use super::names::NamePolicy;
 use crate::config::settings::Auth;
 
-/// The demands, resolved (`AuthenticationHelper`).
+/// The authentication that is required of clients. Corresponds to ZooKeeper's `AuthenticationHelper`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Enforcement {
-    /// Schemes of which a connection must hold one before it may ask for anything; `None`: not enforced.
+    /// A connection must have an identity of one of these schemes before its requests are served. `None` if
+    /// authentication is not required.
     pub schemes: Option<Vec<String>>,
-    /// A failed SASL exchange leaves the connection open, without an identity (`allowSaslFailedClients`).
+    /// Whether a connection stays open, without a SASL identity, after SASL authentication has failed
+    /// (`allowSaslFailedClients`).
     pub keep_failed: bool,
 }
 
 impl Enforcement {
-    /// What the settings demand.
+    /// Derives the requirements from the settings. `sessionRequireClientSASLAuth` takes precedence over
+    /// `enforce.auth.*`.
     pub fn of(auth: &Auth) -> Enforcement {
         let schemes = if auth.session_require_client_sasl_auth {
             Some(vec!["sasl".to_owned()])
@@ -31,27 +34,31 @@ impl Enforcement {
         Enforcement { schemes, keep_failed: auth.allow_sasl_failed_clients }
     }
 
-    /// Secure mode: is `sasl` among what is demanded?
+    /// Returns whether the server is in secure mode, that is, whether `sasl` is one of the required schemes.
     pub fn is_secure(&self) -> bool {
         self.schemes.as_ref().is_some_and(|schemes| schemes.iter().any(|s| s == "sasl"))
     }
 }
 
-/// Why these settings are not served with this krb5.conf, one sentence with its cure; `None` when they are.
+/// Checks the settings against the realms in `names`. If the server must not start with them, returns a
+/// message with the problem and the remedy.
 pub fn refusal(auth: &Auth, names: &NamePolicy) -> Option<String> {
     if auth.require_kerberos_config && names.default_realm().is_none() {
         return Some(
-            "requireKerberosConfig=true, but krb5.conf has no default_realm: set it there".to_owned(),
+            "requireKerberosConfig=true, but krb5.conf has no default_realm: set default_realm in its \
+             [libdefaults] section".to_owned(),
         );
     }
+    // Short-name comparison treats an ID without a realm as belonging to the default realm. That is wrong if
+    // the realm has been removed from the IDs of another realm's users.
     let foreign = |realm: &&String| names.default_realm() != Some(realm.as_str());
     if auth.compare_short_name
         && auth.kerberos_remove_realm_from_principal
         && let Some(realm) = names.mapped_realms().iter().find(foreign)
     {
         return Some(format!(
-            "acl.compare.shortName with kerberos.removeRealmFromPrincipal would take users of {realm} for \
-             those of the default realm: keep the realm in ids, or map the default realm alone"
+            "acl.compare.shortName together with kerberos.removeRealmFromPrincipal would treat users of \
+             {realm} as users of the default realm: keep the realm in IDs, or map only the default realm"
         ));
     }
     None

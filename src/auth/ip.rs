@@ -1,14 +1,13 @@
-//! The `ip` scheme: an address, or a network as address/bits.
+//! The `ip` scheme. An ID in an ACL is either a single IP address or a network in the form `address/bits`.
 //!
-//! # Invariants
-//!
-//! * Addresses of different families never match.
-//! * No name is ever resolved.
+//! An IPv4 address never matches an IPv6 network, or vice versa. Host names are not valid IDs and are never
+//! resolved.
 
 use crate::types::mutant;
 use std::net::IpAddr;
 
-/// The address as Java's `InetAddress.getHostAddress` writes it: IPv6 in eight groups without compression.
+/// Formats an address like Java's `InetAddress.getHostAddress`. An IPv6 address is written as eight groups
+/// without `::` compression, and an IPv4-mapped address is written as IPv4.
 pub fn java_text(addr: IpAddr) -> String {
     match addr {
         IpAddr::V4(v4) => v4.to_string(),
@@ -19,7 +18,7 @@ pub fn java_text(addr: IpAddr) -> String {
     }
 }
 
-/// May an ACL name it?
+/// Returns whether `id` is a valid address or network.
 pub fn valid(id: &str) -> bool {
     match id.split_once('/') {
         None => parse(id).is_some(),
@@ -30,7 +29,7 @@ pub fn valid(id: &str) -> bool {
     }
 }
 
-/// Does the address `held` lie in `wanted`?
+/// Returns whether the client's address `held` matches the address or network `wanted`.
 pub fn matches(held: &str, wanted: &str) -> bool {
     let (addr, bits) = match wanted.split_once('/') {
         None => (wanted, None),
@@ -49,10 +48,12 @@ pub fn matches(held: &str, wanted: &str) -> bool {
     common_prefix >= bits || mutant::on("network-wide")
 }
 
-/// An address of either family. Parsing it allocates nothing, because a check does so for each entry of an ACL.
+/// An IPv4 or IPv6 address. Parsing one does not allocate, which matters because a permission check parses
+/// every `ip` entry of an ACL.
 struct Address {
-    /// Aligned to the most significant bit.
+    /// The address, left-aligned so that prefixes of both families can be compared in the same way.
     bits: u128,
+    /// The number of bits in the address: 32 or 128.
     width: i64,
 }
 

@@ -1,12 +1,16 @@
-//! Who a connection is, and what an ACL lets it do.
+//! Authentication schemes and ACL checks.
+//!
+//! Each connection has a list of identities, each of which is a scheme and an ID. They come from the client's
+//! address, its TLS certificate, SASL authentication and auth packets (`addauth`). [`Providers`] implements
+//! the schemes, like ZooKeeper's authentication providers. [`any_of`] and [`all_of`] check a connection's
+//! identities against an ACL. The first requires at least one of the given permission bits, and the second
+//! requires all of them.
 //!
 //! # Invariants
 //!
-//! * `any_of` and `all_of` are two functions: "one of these bits" and "each of these
-//!   bits" are never confused.
-//! * A scheme without a registered provider matches nothing and is never valid.
-//! * Secrets (the super digest, passwords in auth packets) are compared and hashed,
-//!   never kept in an identity nor shown.
+//! * An ID whose scheme has no registered provider never matches, and is never valid in an ACL.
+//! * Secrets, such as the super user's digest and the passwords in auth packets, are only hashed and
+//!   compared. They are never printed, and no identity contains a password.
 
 mod acl;
 mod digest;
@@ -32,48 +36,50 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use zeroize::Zeroizing;
 
-/// Everything that a connection has proven to be, in the order in which it did.
+/// The identities of a connection, in the order in which they were added.
 pub type Identities = Arc<[Id]>;
 
-/// Which schemes this server knows, and their settings (`ProviderRegistry`).
+/// The enabled authentication schemes and their settings. Corresponds to ZooKeeper's `ProviderRegistry`.
 #[derive(Clone, Debug, Default)]
 pub struct Providers {
-    /// `digest`: its hash, or `None` when `DigestAuthenticationProvider.enabled=false`.
+    /// The hash algorithm of the `digest` scheme, or `None` if `DigestAuthenticationProvider.enabled=false`.
     pub digest: Option<DigestAlgorithm>,
-    /// `user:base64` that gets `super`.
+    /// The digest ID (`user:base64`) that makes a client a super user.
     pub super_digest: Option<Secret>,
-    /// `x509` is registered (a secure port is configured).
+    /// Whether the `x509` scheme is registered, which is the case when a secure port is configured.
     pub x509: bool,
-    /// `sasl` is registered (`authProvider.N=…SASLAuthenticationProvider`).
+    /// Whether the `sasl` scheme is registered (`authProvider.N=…SASLAuthenticationProvider`).
     pub sasl: bool,
-    /// `skipACL=yes`.
+    /// Whether ACL checks are disabled (`skipACL=yes`).
     pub skip_acl: bool,
-    /// `superUser` and `superUser.*`.
+    /// The SASL super users, from `superUser` and `superUser.*`.
     pub super_users: Vec<String>,
-    /// `letAnySaslUserDoX`: this id in an ACL matches every SASL user.
+    /// An ID that matches every SASL user when it appears in an ACL (`letAnySaslUserDoX`).
     pub any_sasl_user: Option<String>,
-    /// `acl.compare.shortName`: ids of scheme `sasl` are compared by their first component, within the
-    /// default realm. Ids of other realms still match as a whole.
+    /// Whether `sasl` IDs in the default realm are compared by their first component only
+    /// (`acl.compare.shortName`). IDs in other realms must still match exactly.
     pub short_names: bool,
-    /// The default realm of krb5.conf, for `short_names`.
+    /// The default realm from krb5.conf. Used when `short_names` is set.
     pub default_realm: Option<String>,
-    /// `ensemble` is registered; the names it takes, or `None` for any (`ensembleAuthName` is not set).
+    /// The names that the `ensemble` scheme accepts. `None` means that the scheme is not registered.
+    /// `Some(None)` means that it accepts any name, because `ensembleAuthName` is not set.
     pub ensemble: Option<Option<Vec<String>>>,
 }
 
-/// What an auth packet led to.
+/// The result of processing an auth packet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AuthOutcome {
-    /// These identities are added; there may be none.
+    /// Authentication succeeded. The connection gains these identities, of which there may be none.
     Added(Vec<Id>),
-    /// Refused: AUTHFAILED, then the connection closes.
+    /// Authentication failed. The server replies with `AUTHFAILED` and closes the connection.
     Failed(Refusal),
-    /// The connection closes without an answer, so that the client tries another server.
+    /// The server closes the connection without a reply, so that the client tries another server.
     Closed(Refusal),
 }
 
 impl Providers {
-    /// Handles an auth packet of a client at `peer` that has proven `held`.
+    /// Processes an auth packet from the client at address `peer`. `held` are the identities that the
+    /// connection already has.
     pub fn authenticate(&self, scheme: &str, auth: &[u8], peer: IpAddr, held: &[Id]) -> AuthOutcome {
         let failed = |reason, why: &str| AuthOutcome::Failed(Refusal::new(reason, why));
         match scheme {
@@ -81,24 +87,27 @@ impl Providers {
                 Some(algorithm) => AuthOutcome::Added(self.digest_identities(algorithm, auth)),
                 None => failed(Reason::AuthScheme, "DigestAuthenticationProvider.enabled=false"),
             },
+            // The packet's content is ignored. The identity is always the address that the client connects
+            // from.
             "ip" => AuthOutcome::Added(vec![address_identity(peer)]),
-            // The certificate's name was added when the connection was accepted.
+            // The certificate's subject was already added as an identity when the connection was accepted.
             "x509" if self.x509 && held.iter().any(|id| id.scheme == "x509") => {
                 AuthOutcome::Added(Vec::new())
             }
             "x509" if self.x509 => failed(Reason::AuthRefused, "no client certificate on this connection"),
             "sasl" if self.sasl => {
-                failed(Reason::AuthRefused, "sasl identities come from the SASL exchange alone")
+                failed(Reason::AuthRefused, "the sasl scheme requires SASL authentication and cannot be used with addauth")
             }
             "ensemble" => match &self.ensemble {
                 Some(names) => ensemble(names.as_deref(), auth),
                 None => failed(Reason::AuthScheme, "the ensemble scheme is not registered"),
             },
-            _ => failed(Reason::AuthScheme, "no such scheme here"),
+            _ => failed(Reason::AuthScheme, "no provider is registered for this scheme"),
         }
     }
 
-    /// Everything that a login proves: its id, and `super` for a super user.
+    /// Returns the identities that a successful SASL authentication grants: the `sasl` ID and, for a super
+    /// user, `super`.
     pub fn login_identities(&self, login: &Login) -> Vec<Id> {
         let mut ids = vec![Id::new("sasl", login.id.as_str())];
         if self.is_super_user(login) {
@@ -107,8 +116,10 @@ impl Providers {
         ids
     }
 
-    /// Is whoever logged in named by `superUser`? An entry with a realm is a full principal and means a
-    /// Kerberos login; one without is a DIGEST-MD5 user. Mapped names play no part.
+    /// Returns whether the authenticated user is listed in `superUser`.
+    ///
+    /// An entry with a realm matches only a Kerberos principal, and an entry without one matches only a
+    /// DIGEST-MD5 user. The comparison uses the original name, not the result of the `auth_to_local` rules.
     fn is_super_user(&self, login: &Login) -> bool {
         let kerberos = login.mechanism == Mechanism::Gssapi;
         self.super_users.iter().any(|entry| *entry == login.principal && entry.contains('@') == kerberos)
@@ -117,7 +128,7 @@ impl Providers {
     fn digest_identities(&self, algorithm: DigestAlgorithm, auth: &[u8]) -> Vec<Id> {
         let id = match std::str::from_utf8(auth) {
             Ok(text) => digest::generate(algorithm, text),
-            // A copy of a password is not left behind in memory.
+            // The lossy conversion copies the password, so the copy must be zeroed afterwards.
             Err(_) => {
                 digest::generate(algorithm, &Zeroizing::new(String::from_utf8_lossy(auth).into_owned()))
             }
@@ -130,7 +141,7 @@ impl Providers {
         ids
     }
 
-    /// Is there a provider for the scheme?
+    /// Returns whether a provider is registered for `scheme`.
     pub fn knows(&self, scheme: &str) -> bool {
         match scheme {
             "ip" => true,
@@ -142,12 +153,13 @@ impl Providers {
         }
     }
 
-    /// Does holding an identity of this scheme count as being authenticated (the `auth` scheme's expansion)?
+    /// Returns whether an identity of `scheme` counts as authenticated. An `auth` entry in an ACL expands to
+    /// these identities.
     pub fn authenticates(&self, scheme: &str) -> bool {
         !matches!(scheme, "ip" | "ensemble") && self.knows(scheme)
     }
 
-    /// Is `id` well formed for the scheme, so that an ACL may name it?
+    /// Returns whether `id` is well-formed for `scheme`, and may therefore be used in an ACL.
     pub fn valid(&self, scheme: &str, id: &str) -> bool {
         if !self.knows(scheme) {
             return false;
@@ -161,7 +173,8 @@ impl Providers {
         }
     }
 
-    /// Does the identity `held` match the ACL's text `wanted`, both of `scheme`?
+    /// Returns whether the client's ID `held` matches the ID `wanted` from an ACL entry. Both belong to
+    /// `scheme`.
     pub fn matches(&self, scheme: &str, held: &str, wanted: &str) -> bool {
         if !self.knows(scheme) {
             return false;
@@ -175,13 +188,15 @@ impl Providers {
     }
 
     fn sasl_matches(&self, held: &str, wanted: &str) -> bool {
+        // As in ZooKeeper's `SASLAuthenticationProvider`, the ID `super` matches every entry.
         held == wanted
             || held == names::SUPER
             || self.any_sasl_user.as_deref() == Some(wanted)
             || self.short_names && self.same_short_name(held, wanted)
     }
 
-    /// Have both ids the same first component, and no realm or the default one?
+    /// Returns whether both IDs have the same first component, and each has either no realm or the default
+    /// realm.
     fn same_short_name(&self, held: &str, wanted: &str) -> bool {
         let at_home = |realm: Option<&str>| realm.is_none() || realm == self.default_realm.as_deref();
         let (held, held_realm) = names::short_and_realm(held);
@@ -189,7 +204,8 @@ impl Providers {
         !held.is_empty() && held == wanted && at_home(held_realm) && at_home(wanted_realm)
     }
 
-    /// The name that whoAmI shows: the user part of a digest, the whole id otherwise.
+    /// Returns the name that `whoAmI` reports: the user part of a digest ID, or the whole ID for any other
+    /// scheme.
     pub fn user_name<'a>(&self, id: &'a Id) -> &'a str {
         match id.scheme.as_str() {
             "digest" => id.id.split(':').next().unwrap_or_default(),
@@ -198,23 +214,25 @@ impl Providers {
     }
 }
 
-/// The identity that every connection starts with (`NIOServerCnxn`): its address in Java's spelling.
+/// Returns the `ip` identity that every connection starts with, as in ZooKeeper's `NIOServerCnxn`. The
+/// address is formatted as Java formats it.
 pub fn address_identity(peer: IpAddr) -> Id {
     Id::new("ip", ip::java_text(peer))
 }
 
-/// The ensemble scheme checks that the client means this ensemble (`EnsembleAuthenticationProvider`). It
-/// proves nothing about the client.
+/// Implements the `ensemble` scheme (`EnsembleAuthenticationProvider`), with which a client checks that it
+/// has connected to the intended ensemble. The scheme does not authenticate the client and adds no identity.
 fn ensemble(names: Option<&[String]>, auth: &[u8]) -> AuthOutcome {
     let Some(names) = names.filter(|_| !auth.is_empty()) else { return AuthOutcome::Added(Vec::new()) };
     let said = String::from_utf8_lossy(auth);
     if names.iter().any(|name| *name == said) {
         return AuthOutcome::Added(Vec::new());
     }
+    // The name comes from the client and will be logged, so limit its length.
     let said: String = said.chars().take(QUOTED_INPUT).collect();
     AuthOutcome::Closed(Refusal::new(
         Reason::AuthRefused,
-        format!("the client looks for the ensemble {said:?}"),
+        format!("the client expects the ensemble {said:?}, which is not listed in ensembleAuthName"),
     ))
 }
 

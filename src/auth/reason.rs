@@ -1,106 +1,108 @@
-//! Why somebody is refused: one stable code each, with its cause and its cure.
+//! Reason codes for refused connections, authentication attempts and requests. Each code has a cause and a
+//! remedy, which also appear in the manual.
 //!
-//! The same code stands in the server's log line, in the audit record, in the label of a
-//! metric and in what `oxkeeper doctor` prints, so that one leads to the others.
+//! The same code is used in the server log, the audit log, metric labels and the output of `oxkeeper doctor`,
+//! so that operators can correlate them.
 //!
 //! # Invariants
 //!
-//! * A code, once released, keeps its name and its meaning.
-//! * Cause and cure name no secret and nothing that a peer sent; the line that carries them does.
+//! * Once released, a code keeps its name and its meaning.
+//! * Causes and remedies are fixed texts that contain no secrets and no data from the peer. The details of a
+//!   particular failure are logged separately.
 
-/// Why a login was refused, or a request without one.
+/// The reason why a connection, an authentication attempt or a request was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub enum Reason {
-    /// The clocks differ by more than Kerberos allows.
+    /// The clock skew is larger than Kerberos allows.
     KrbSkew,
-    /// The same authenticator was seen before.
+    /// The Kerberos authenticator has been used before.
     KrbReplay,
-    /// The ticket is encrypted with another key than the keytab's of that number.
+    /// The ticket was encrypted with a key that differs from the keytab's key of the same version.
     KrbWrongKey,
-    /// The keytab has no key of the ticket's number or encryption type.
+    /// The keytab has no key with the ticket's key version and encryption type.
     KrbNoKey,
     /// The ticket is for a service that is not in the keytab.
     KrbWrongService,
-    /// The ticket has ended.
+    /// The ticket has expired.
     KrbTicketExpired,
     /// The ticket is not valid yet.
     KrbTicketEarly,
-    /// No encryption type is allowed by everybody.
+    /// There is no encryption type that the client, the KDC and the service all allow.
     KrbEnctype,
     /// The server's keytab cannot be read.
     KrbKeytab,
-    /// The path of realms that the ticket came by is not trusted.
+    /// The ticket's cross-realm path is not trusted.
     KrbTransit,
-    /// A GSSAPI token is malformed, or of another mechanism than Kerberos 5.
+    /// A GSSAPI token is malformed, or belongs to a mechanism other than Kerberos 5.
     KrbBadToken,
-    /// Kerberos refused it for a reason without a code of its own.
+    /// Kerberos failed for a reason that has no specific code.
     KrbOther,
-    /// No login is configured for the mechanism that the client uses.
+    /// The server is not configured for the client's SASL mechanism.
     SaslNotConfigured,
-    /// The client chose a security layer that is not offered.
+    /// The client chose a SASL security layer that the server does not offer.
     SaslLayer,
-    /// The client asked to act as somebody else.
+    /// The client's authorization ID differs from the identity that it authenticated as.
     SaslAuthzid,
-    /// A token came out of turn.
+    /// A SASL token arrived out of sequence.
     SaslSequence,
-    /// The other end closed the connection in its login.
+    /// The peer closed the connection during authentication.
     SaslEnded,
-    /// A token is longer than the limit.
+    /// A SASL token exceeds the size limit.
     SaslTooLong,
-    /// The server was too busy to look at the token.
+    /// The server was too busy to process the token.
     SaslBusy,
-    /// Unknown user or wrong password: the two are not told apart.
+    /// The user is unknown or the password is wrong. The two cases are not distinguished.
     DigestRefused,
-    /// A DIGEST-MD5 response is malformed, or answers another challenge.
+    /// A DIGEST-MD5 response is malformed, or belongs to a different challenge.
     DigestMalformed,
-    /// DIGEST-MD5 is forbidden by FIPS mode.
+    /// DIGEST-MD5 is not allowed in FIPS mode.
     DigestFips,
-    /// The principal has not one of the shapes name, name/host, with a realm.
+    /// The principal is not of the form `name@REALM` or `name/host@REALM`.
     NameShape,
-    /// The principal's realm is not allowed here.
+    /// The principal's realm is not in `kerberos.allowedRealms`.
     NameRealm,
-    /// No rule of auth_to_local maps the principal.
+    /// An `auth_to_local` rule maps the principal to an unusable name, such as an empty one or `super`.
     NameNoRule,
-    /// No certificate was presented where one is needed.
+    /// A certificate is required, but none was presented.
     TlsNoCertificate,
-    /// The certificate is not signed by a trusted authority.
+    /// The certificate is not signed by a trusted CA.
     TlsUnknownCa,
     /// The certificate has expired or is not valid yet.
     TlsExpired,
-    /// The certificate is revoked.
+    /// The certificate is revoked, or its revocation status cannot be determined.
     TlsRevoked,
-    /// A signature or key of the certificate's chain is too weak to prove anything.
+    /// The certificate chain has a weak signature or a short key.
     TlsWeak,
-    /// The certificate is for another host.
+    /// The certificate is not valid for the expected host.
     TlsHost,
-    /// Both sides have no protocol version or cipher in common.
+    /// The two ends have no TLS version or cipher suite in common.
     TlsProtocol,
-    /// What came is no TLS where TLS is needed.
+    /// The peer sent plaintext to a port that requires TLS.
     TlsPlaintext,
-    /// The certificate's name cannot be an identity, or there is more than one.
+    /// The certificate's subject cannot be used as an identity.
     TlsIdentity,
-    /// Too many handshakes were under way.
+    /// Too many handshakes were in progress.
     TlsBusy,
-    /// The handshake failed otherwise.
+    /// The handshake failed for a reason that has no specific code.
     TlsHandshake,
-    /// The scheme of an auth packet is not offered.
+    /// The authentication scheme is not enabled.
     AuthScheme,
-    /// What an auth packet proves is not accepted.
+    /// The credentials were not accepted.
     AuthRefused,
-    /// A request came before the login that is required here.
+    /// Authentication is required, and a request arrived before it.
     AuthRequired,
-    /// The login took longer than allowed.
+    /// Authentication did not complete in time.
     AuthTimeout,
-    /// Too many sessions without login, from this source or in all.
+    /// There are too many unauthenticated sessions, either from one address or in total.
     AuthCap,
-    /// Too many bytes before the login.
+    /// The client sent too much data before authenticating.
     AuthBudget,
-    /// The ACL does not allow it.
+    /// The ACL does not permit the operation.
     AclDenied,
 }
 
 impl Reason {
-    /// Every reason.
+    /// All reasons.
     pub const ALL: [Reason; 43] = [
         Reason::KrbSkew,
         Reason::KrbReplay,
@@ -147,233 +149,259 @@ impl Reason {
         Reason::AclDenied,
     ];
 
-    /// The stable code, as `reason=` in logs and audit and as a metric's label.
+    /// Returns the stable code, which appears as `reason=` in the server log and the audit log, and as a
+    /// metric label.
     pub const fn code(self) -> &'static str {
         self.text().0
     }
 
-    /// What is the matter, one clause.
+    /// Returns a short description of the problem.
     pub const fn cause(self) -> &'static str {
         self.text().1
     }
 
-    /// What to do about it, one sentence.
+    /// Returns what the operator should do about the problem.
     pub const fn cure(self) -> &'static str {
         self.text().2
     }
 
+    /// Returns the code, the cause and the remedy.
     const fn text(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Reason::KrbSkew => (
                 "KRB_SKEW",
-                "the clocks of client and server differ too much",
-                "synchronise both with the same time source (chronyc tracking), the limit is clockskew in krb5.conf",
+                "the clocks of the client and the server differ too much",
+                "synchronize both clocks with the same time source (check with `chronyc tracking`); the \
+                 allowed difference is set by clockskew in krb5.conf",
             ),
             Reason::KrbReplay => (
                 "KRB_REPLAY",
-                "this login was presented before",
-                "a client that retries must ask for a new ticket exchange; many of these from one source are an attack or a cloned machine",
+                "this Kerberos authenticator has already been used",
+                "a client must create a new authenticator for each attempt; if this happens often for \
+                 one address, check for a cloned machine or a replay attack",
             ),
             Reason::KrbWrongKey => (
                 "KRB_WRONG_KEY",
-                "the ticket is encrypted with another key than the keytab's",
-                "export the keytab again from the KDC that issued the ticket, and compare key numbers with `oxkeeper doctor keytab`",
+                "the ticket was encrypted with a different key than the one in the keytab",
+                "export the keytab again from the KDC that issued the ticket, and compare the key \
+                 version numbers with `oxkeeper doctor keytab`",
             ),
             Reason::KrbNoKey => (
                 "KRB_NO_KEY",
-                "the keytab has no key of the ticket's number and encryption type",
-                "export the keytab again after the password change or with the missing encryption type; no restart is needed",
+                "the keytab has no key with the ticket's key version number and encryption type",
+                "export the keytab again so that it has the current key in every encryption type in \
+                 use; the server does not need a restart",
             ),
             Reason::KrbWrongService => (
                 "KRB_WRONG_SERVICE",
                 "the ticket is for a service that is not in the keytab",
-                "set zookeeper.server.principal (Java) or the host name (C, kazoo) so that the client asks for a name in the keytab, or add that name to the keytab",
+                "make the client request a principal that is in the keytab, by setting \
+                 zookeeper.server.principal (Java) or the host name it connects to (C, kazoo), or add \
+                 the requested principal to the keytab",
             ),
             Reason::KrbTicketExpired => (
                 "KRB_TICKET_EXPIRED",
-                "the client's ticket has ended",
-                "log in again (kinit), or let the client use its keytab",
+                "the client's ticket has expired",
+                "get a new ticket with `kinit`, or configure the client to use a keytab",
             ),
             Reason::KrbTicketEarly => (
                 "KRB_TICKET_EARLY",
                 "the client's ticket is not valid yet",
-                "check the clocks of KDC and server, or whether the ticket was postdated",
+                "check the clocks of the KDC and the server, and whether the ticket was postdated",
             ),
             Reason::KrbEnctype => (
                 "KRB_ENCTYPE",
-                "client, KDC and service key share no allowed encryption type",
-                "create AES keys for the service and export the keytab again; weak types are not the cure",
+                "the client, the KDC and the service key have no permitted encryption type in common",
+                "create AES keys for the service and export the keytab again; do not enable weak \
+                 encryption types",
             ),
             Reason::KrbKeytab => (
                 "KRB_KEYTAB",
                 "the server's keytab cannot be used",
-                "check that the file exists, is readable by the server's user and holds the service's principal: `oxkeeper doctor keytab`",
+                "run `oxkeeper doctor keytab` to check that the file exists, is readable by the user \
+                 running the server, and contains the service principal",
             ),
             Reason::KrbTransit => (
                 "KRB_TRANSIT",
-                "the path of realms of this ticket is not trusted",
-                "add the realms to [capaths] of the server's krb5.conf, if they are to be trusted",
+                "the ticket was obtained through a chain of realms that is not trusted",
+                "if these realms should be trusted, add them to the [capaths] section of the server's \
+                 krb5.conf",
             ),
             Reason::KrbBadToken => (
                 "KRB_BAD_TOKEN",
-                "the token is no Kerberos 5 GSSAPI token",
-                "the client must use GSSAPI with Kerberos 5; SPNEGO is for the admin port alone",
+                "the token is not a Kerberos 5 GSSAPI token",
+                "configure the client to use GSSAPI with Kerberos 5; SPNEGO is supported only on the \
+                 admin port",
             ),
             Reason::KrbOther => (
                 "KRB_OTHER",
-                "Kerberos refused the login",
-                "read the text of the Kerberos library in this line",
+                "Kerberos authentication failed",
+                "see the Kerberos library's error message, which is reported with this code",
             ),
             Reason::SaslNotConfigured => (
                 "SASL_NOT_CONFIGURED",
-                "this server has no login configured for the client's mechanism",
+                "the server is not configured for the SASL mechanism that the client uses",
                 "configure the Server section of the JAAS file (Krb5LoginModule for Kerberos, DigestLoginModule for DIGEST-MD5)",
             ),
             Reason::SaslLayer => (
                 "SASL_LAYER",
-                "the client chose a SASL security layer",
-                "set the client's quality of protection to auth; encryption is TLS's task here",
+                "the client requested a SASL security layer, which is not supported",
+                "set the client's quality of protection (QOP) to auth, and use TLS for encryption",
             ),
             Reason::SaslAuthzid => (
                 "SASL_AUTHZID",
-                "the client asked to act as somebody else than it logged in as",
-                "leave the client's authorization id empty, or equal to its own principal",
+                "the client asked to act as a different user than the one it authenticated as",
+                "leave the client's authorization ID empty, or set it to the client's own principal",
             ),
             Reason::SaslSequence => {
-                ("SASL_SEQUENCE", "a SASL token came out of turn", "a defect of the client: update it")
+                ("SASL_SEQUENCE", "a SASL token arrived out of sequence", "this is probably a bug in the client, so upgrade the client")
             }
             Reason::SaslEnded => (
                 "SASL_ENDED",
-                "the other end closed the connection before the login was over",
-                "nothing if it was stopping; else its log says why",
+                "the peer closed the connection before authentication was complete",
+                "no action is needed if the peer was shutting down; otherwise check its log",
             ),
             Reason::SaslTooLong => (
                 "SASL_TOO_LONG",
-                "a SASL token is too long",
-                "tickets with very large authorization data: lessen the groups of this principal",
+                "a SASL token exceeds the size limit",
+                "the ticket probably carries a large amount of authorization data; reduce the number of \
+                 groups that the principal belongs to",
             ),
             Reason::SaslBusy => (
                 "SASL_BUSY",
-                "too many logins at once",
-                "the client will try again by itself; find the source of the login storm in the audit log",
+                "too many clients are authenticating at the same time",
+                "the client will retry automatically; use the audit log to find where the attempts come from",
             ),
             Reason::DigestRefused => (
                 "DIGEST_REFUSED",
                 "unknown user or wrong password",
-                "compare user and password with the user_ entries of the server's JAAS section",
+                "compare the client's user name and password with the user_ entries in the Server \
+                 section of the JAAS file",
             ),
             Reason::DigestMalformed => (
                 "DIGEST_MALFORMED",
-                "the DIGEST-MD5 response does not fit the challenge",
-                "a defect of the client, or a message that was changed on its way",
+                "the DIGEST-MD5 response is malformed or does not match the challenge",
+                "check for a bug in the client, or for something on the network that modifies its messages",
             ),
             Reason::DigestFips => (
                 "DIGEST_FIPS",
-                "DIGEST-MD5 is forbidden in FIPS mode",
-                "use Kerberos, or remove fips-mode=true (a FIPS build always refuses it)",
+                "DIGEST-MD5 is not allowed in FIPS mode",
+                "use Kerberos, or remove fips-mode=true (the FIPS build rejects DIGEST-MD5 regardless \
+                 of this setting)",
             ),
             Reason::NameShape => (
                 "NAME_SHAPE",
                 "the principal is not of the form name@REALM or name/host@REALM",
-                "log in with a principal of one or two components",
+                "authenticate with a principal that has one or two components",
             ),
             Reason::NameRealm => (
                 "NAME_REALM",
-                "the principal's realm is not allowed here",
-                "add the realm to kerberos.allowedRealms if it is to be trusted; the list needs the own realm, too",
+                "the principal's realm is not allowed",
+                "if the realm should be trusted, add it to kerberos.allowedRealms; the server's own \
+                 realm must also be in that list",
             ),
             Reason::NameNoRule => (
                 "NAME_NO_RULE",
-                "the rules of security.auth_to_local give this principal a name that is not for principals",
-                "correct the rule, and try it with `oxkeeper doctor map <principal>`",
+                "the security.auth_to_local rules map this principal to an invalid or reserved name",
+                "correct the rule, and test it with `oxkeeper doctor map <principal>`",
             ),
             Reason::TlsNoCertificate => (
                 "TLS_NO_CERTIFICATE",
                 "no client certificate was presented",
-                "give the client a key store, or set ssl.clientAuth=want",
+                "configure a key store on the client, or set ssl.clientAuth=want to make client \
+                 certificates optional",
             ),
             Reason::TlsUnknownCa => (
                 "TLS_UNKNOWN_CA",
-                "the certificate is not signed by a trusted authority",
-                "add the issuer to the trust store, or issue the certificate by a trusted one",
+                "the certificate is not signed by a trusted CA",
+                "add the issuing CA to the trust store, or obtain a certificate from a trusted CA",
             ),
             Reason::TlsExpired => (
                 "TLS_EXPIRED",
                 "the certificate has expired or is not valid yet",
-                "renew it, and check both clocks",
+                "renew the certificate, and check the clocks on both machines",
             ),
             Reason::TlsRevoked => (
                 "TLS_REVOKED",
-                "the certificate is revoked, or an issuer's revocation list is missing or has expired",
-                "issue a new one, or put a current list of every issuer into crlPath",
+                "the certificate has been revoked, or an issuer's revocation list is missing or has expired",
+                "replace the certificate if it was revoked; otherwise add a current revocation list for \
+                 every issuer to crlPath",
             ),
             Reason::TlsWeak => (
                 "TLS_WEAK",
-                "a certificate has a SHA-1 or older signature, or an RSA key under 2048 bits: it proves nothing",
-                "issue the certificate that is named again, with SHA-256 and an RSA key of 2048 bits or an EC key",
+                "a certificate is insecure because it is signed with SHA-1 or an older hash, or has an \
+                 RSA key shorter than 2048 bits",
+                "reissue the certificate named in the message, using SHA-256 and either an EC key or an \
+                 RSA key of at least 2048 bits",
             ),
             Reason::TlsHost => (
                 "TLS_HOST",
-                "the certificate is not for this host",
-                "issue it with the host's DNS name or address as subject alternative name, or correct allowedNames",
+                "the certificate is not valid for the expected host",
+                "reissue the certificate with the host's DNS name or IP address as a subject \
+                 alternative name, or correct allowedNames",
             ),
             Reason::TlsProtocol => (
                 "TLS_PROTOCOL",
-                "both sides share no TLS version or cipher suite",
-                "allow TLS 1.2 or 1.3 with an AEAD cipher on both sides",
+                "the client and the server have no TLS version or cipher suite in common",
+                "enable TLS 1.2 or 1.3 with an AEAD cipher suite, such as AES-GCM, on both sides",
             ),
             Reason::TlsPlaintext => (
                 "TLS_PLAINTEXT",
-                "the peer does not speak TLS on a TLS port",
-                "switch the client to TLS, or use the plain port",
+                "the peer sent plaintext on a TLS connection",
+                "enable TLS on the client, or connect to the plaintext port",
             ),
             Reason::TlsIdentity => (
                 "TLS_IDENTITY",
                 "the certificate's subject cannot be used as an identity",
-                "issue a certificate with one plain subject name",
+                "reissue the certificate with a non-empty subject that consists of ordinary UTF-8 text",
             ),
             Reason::TlsBusy => (
                 "TLS_BUSY",
-                "too many TLS handshakes at once",
-                "the client will try again by itself; find the source of the storm, or raise netty.server.outstandingHandshake.limit",
+                "too many TLS handshakes are in progress",
+                "the client will retry automatically; find where the connections come from, or raise \
+                 netty.server.outstandingHandshake.limit",
             ),
             Reason::TlsHandshake => {
-                ("TLS_HANDSHAKE", "the TLS handshake failed", "read the text of the TLS library in this line")
+                ("TLS_HANDSHAKE", "the TLS handshake failed", "see the TLS error message, which is reported with this code")
             }
             Reason::AuthScheme => (
                 "AUTH_SCHEME",
-                "the scheme is not offered here",
-                "use a scheme that authProvider.* registers",
+                "the authentication scheme is not enabled on this server",
+                "use an enabled scheme, or register this one with an authProvider.* setting",
             ),
             Reason::AuthRefused => (
                 "AUTH_REFUSED",
-                "the proof was not accepted",
-                "check the addauth; between servers, the principal and quorum.auth.allowedPrincipals",
+                "the credentials were not accepted",
+                "for a client, check the scheme and credentials passed to addauth; for an ensemble \
+                 member, check its principal and quorum.auth.allowedPrincipals",
             ),
             Reason::AuthRequired => (
                 "AUTH_REQUIRED",
-                "a request came before the login that this server requires",
-                "let the client log in first: a JAAS Client section, or addauth with an allowed scheme",
+                "this server requires authentication, but the client sent a request without authenticating",
+                "configure the client to authenticate first, with a Client section in its JAAS file or \
+                 with addauth and an allowed scheme",
             ),
             Reason::AuthTimeout => (
                 "AUTH_TIMEOUT",
-                "no login within the time allowed",
-                "look for a slow KDC or network on the client's side",
+                "authentication did not complete in time",
+                "check whether the client's KDC or network is slow",
             ),
             Reason::AuthCap => (
                 "AUTH_CAP",
-                "too many sessions without a login",
-                "find clients of this source that connect without credentials",
+                "there are too many unauthenticated sessions",
+                "find the clients that connect without credentials; the limits are \
+                 sessionsWithoutLogin.max and sessionsWithoutLogin.maxPerSource",
             ),
             Reason::AuthBudget => (
                 "AUTH_BUDGET",
-                "too many bytes before the login",
-                "find what this client sends before it logs in",
+                "the client sent too much data before authenticating",
+                "find out what the client sends before it authenticates; the limit is \
+                 sessionsWithoutLogin.maxBytes",
             ),
             Reason::AclDenied => (
                 "ACL_DENIED",
-                "the znode's ACL does not allow it",
-                "explain it with `oxkeeper doctor acl <path> --as <principal>`",
+                "the znode's ACL does not permit the operation",
+                "run `oxkeeper doctor acl <path> --as <principal>` to see why",
             ),
         }
     }

@@ -1,37 +1,41 @@
-//! One table: what each operation, part, event, four-letter word and admin command must be allowed.
+//! Defines the permissions that client operations and watch events require, and the access levels for
+//! four-letter words and admin commands.
 //!
-//! Whoever serves something takes the permission from here, not from a constant of its own.
+//! Code that serves a request takes the required permission from this module instead of hard-coding it.
 //!
 //! # Invariants
 //!
-//! * Every match is exhaustive: an op code, event, word or command without a rule does not compile.
-//! * A rule without permission bits grants nothing when it is asked for a znode's ACL: what forgets its bits
-//!   is refused, not let through.
+//! * Every `match` is exhaustive, so adding an operation, event, four-letter word or command without a rule
+//!   is a compile error.
+//! * A rule that does not refer to an ACL has no permission bits. If it is checked against an ACL by mistake,
+//!   no entry grants access.
 
 use crate::proto::{EventKind, OpCode};
 use crate::types::perms;
 
-/// What an operation must be allowed.
+/// The permission that an operation requires. If a variant has several permission bits, any one of them is
+/// enough.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rule {
-    /// No znode is looked at, or the operation only concerns the caller itself.
+    /// No permission is required, because the operation reads no znode or affects only the caller.
     Open,
-    /// One of these bits on the znode itself.
+    /// The permission is required on the znode itself.
     Node(i32),
-    /// One of these bits on its parent.
+    /// The permission is required on the znode's parent.
     Parent(i32),
-    /// The bits on the znode, if it exists.
+    /// The permission is required on the znode if the znode exists.
     NodeIfExists(i32),
-    /// One of these bits on `/zookeeper/config`.
+    /// The permission is required on `/zookeeper/config`.
     Config(i32),
-    /// Each part by its own rule.
+    /// Each sub-operation is checked against its own rule.
     PerPart,
-    /// Not for clients at all.
+    /// Clients may not send this operation.
     ServerOnly,
 }
 
 impl Rule {
-    /// The bits of which one must be granted; none where no ACL is asked.
+    /// Returns the permission bits, of which at least one must be granted. Returns 0 if the rule does not
+    /// refer to an ACL.
     pub const fn bits(self) -> i32 {
         match self {
             Rule::Node(bits) | Rule::Parent(bits) | Rule::NodeIfExists(bits) | Rule::Config(bits) => bits,
@@ -40,7 +44,7 @@ impl Rule {
     }
 }
 
-/// The rule of an operation.
+/// Returns the permission that `op` requires.
 pub const fn rule(op: OpCode) -> Rule {
     match op {
         OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
@@ -75,20 +79,22 @@ pub const fn rule(op: OpCode) -> Rule {
     }
 }
 
-/// What a list's hashes may be seen by; others see `x` in their place.
+/// The permission that is needed to see the digest hashes in an ACL. Other callers see `x` instead of each
+/// hash.
 pub const SEES_HASHES: i32 = perms::ADMIN;
 
-/// Which request an operation may be a part of.
+/// The kind of compound request in which an operation may appear.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PartOf {
-    /// A multi: all or nothing.
+    /// A `multi`, whose operations are applied atomically.
     Multi,
     MultiRead,
-    /// None: it stands alone.
+    /// The operation can only be sent on its own.
     Nothing,
 }
 
-/// Where an operation may be a part; there it is allowed by [`rule`], as if it stood alone. No part has parts.
+/// Returns the kind of compound request that may contain `op`. Compound requests cannot be nested. A
+/// sub-operation requires the same permission as it would on its own (see [`rule`]).
 pub const fn part_of(op: OpCode) -> PartOf {
     match op {
         OpCode::Create
@@ -124,8 +130,10 @@ pub const fn part_of(op: OpCode) -> PartOf {
     }
 }
 
-/// What whoever watches must be allowed at the moment of an event, on the list that the change names: that of
-/// the new znode, of the znode as it was, or of the one whose children changed.
+/// Returns the permission that a watcher must have, at the time of the change, to receive an event.
+///
+/// It is checked against the ACL of the new znode for a creation, the ACL that the znode had for a deletion
+/// or a data change, and the parent's ACL for a change of children.
 pub const fn event_bits(kind: EventKind) -> i32 {
     match kind {
         EventKind::Created | EventKind::Deleted | EventKind::DataChanged | EventKind::ChildrenChanged => {
@@ -134,33 +142,34 @@ pub const fn event_bits(kind: EventKind) -> i32 {
     }
 }
 
-/// Who may use a four-letter word. None changes the state of the tree or of a session.
+/// The access rule for a four-letter word. No four-letter word modifies the tree or a session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WordRule {
-    /// Everybody, whatever the whitelist says.
+    /// Always allowed, regardless of the whitelist.
     Everybody,
-    /// Everybody, where the whitelist has it.
+    /// Allowed if the word is in the whitelist.
     Listed,
-    /// The same, limited in rate, number at once and size: its answer grows with connections or watches.
+    /// Allowed if the word is in the whitelist, but with limits on rate, concurrency and response size,
+    /// because the response grows with the number of connections or watches.
     ListedAndLimited,
 }
 
-/// What somebody may do at the admin server, each with everything before it.
+/// A level of access to the admin server. Each role includes the roles before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum AdminRole {
-    /// Look: commands that change nothing, the console.
+    /// May run read-only commands and view the console.
     Read,
-    /// Reset numbers, set the trace mask, shed connections.
+    /// May also reset statistics, set the trace mask and shed connections.
     Operate,
-    /// Take all data out by a snapshot, replace it by a restore.
+    /// May also download all data as a snapshot, and replace it by restoring one.
     Restore,
 }
 
 impl AdminRole {
-    /// All roles, the least first.
+    /// All roles, from the least to the most privileged.
     pub const ALL: [AdminRole; 3] = [AdminRole::Read, AdminRole::Operate, AdminRole::Restore];
 
-    /// As keys and texts name it.
+    /// Returns the name of the role as it appears in settings and messages.
     pub const fn name(self) -> &'static str {
         match self {
             AdminRole::Read => "read",

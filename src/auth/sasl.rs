@@ -1,26 +1,28 @@
-//! What a SASL exchange tells the node: steps, logins and refusals.
+//! The types that describe the progress and the result of SASL authentication.
 //!
-//! The exchange itself runs in `kerberos`, on its own threads. The node sees tokens go out
-//! and one of these come back.
+//! The exchange itself is implemented in the `kerberos` module and runs on separate threads. The node passes
+//! it each token from the client and receives a [`SaslStep`] in return.
 //!
 //! # Invariants
 //!
-//! * A [`Login`] exists only for a name that was mapped and is allowed: whoever holds one need
-//!   not check again. It is decided before the client's last token is answered.
+//! * A [`SaslLogin`] is created only for a name that has been mapped to an ID and is allowed, so code that
+//!   receives one does not need to check it again. That decision is made before the client's last token is
+//!   answered.
 
 use super::reason::Reason;
 
-/// SASL mechanisms of ZooKeeper clients. No name travels: the first token tells.
+/// The SASL mechanisms that ZooKeeper clients use. The protocol does not transmit the mechanism's name, so
+/// the server infers it from the first token.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Mechanism {
     /// Kerberos 5 through GSSAPI (RFC 4752).
     Gssapi,
-    /// RFC 2831, as Java speaks it.
+    /// DIGEST-MD5 (RFC 2831), as Java implements it.
     DigestMd5,
 }
 
 impl Mechanism {
-    /// The registered name.
+    /// Returns the mechanism's registered SASL name.
     pub const fn name(self) -> &'static str {
         match self {
             Mechanism::Gssapi => "GSSAPI",
@@ -29,61 +31,62 @@ impl Mechanism {
     }
 }
 
-/// Somebody proved who it is.
+/// The result of a successful SASL authentication.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Login {
-    /// How.
+    /// The mechanism that was used.
     pub mechanism: Mechanism,
-    /// The name that was proven: a full principal, or the DIGEST-MD5 user.
+    /// The authenticated name: a full Kerberos principal or a DIGEST-MD5 user name.
     pub principal: String,
-    /// The id of scheme `sasl` that ACLs know (`SaslServerCallbackHandler`: short name, then host and realm
-    /// unless they are removed).
+    /// The client's ID in the `sasl` ACL scheme. As in ZooKeeper's `SaslServerCallbackHandler`, it is the
+    /// short name followed by the host and the realm, unless the settings remove those.
     pub id: String,
-    /// Our own service principal that the ticket was for (GSSAPI).
+    /// The service principal for which the ticket was issued (GSSAPI only).
     pub service: Option<String>,
-    /// When the ticket ends, seconds of Unix time (GSSAPI).
+    /// The expiry time of the ticket, in seconds since the Unix epoch (GSSAPI only).
     pub ends: Option<i64>,
 }
 
-/// Somebody did not.
+/// Describes why a peer was refused during the TLS handshake or authentication.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refusal {
-    /// Why.
+    /// The reason code.
     pub reason: Reason,
-    /// The name that it claims or has proven, as far as it is known. Not escaped: the log line does that.
+    /// The name that the peer claimed or authenticated as, if known. It must be escaped before it is logged.
     pub who: Option<String>,
-    /// The particulars: numbers, names, the text of a library. Never a secret.
+    /// Details of this failure, such as numbers, names or a library's error message. Never contains a secret.
     pub detail: String,
 }
 
 impl Refusal {
-    /// A refusal of somebody whose name is not known yet.
+    /// Creates a refusal for a peer whose name is not known.
     pub fn new(reason: Reason, detail: impl Into<String>) -> Refusal {
         Refusal { reason, who: None, detail: detail.into() }
     }
 
-    /// The same, with the name.
+    /// Adds the peer's name to the refusal.
     pub fn of(self, who: impl Into<String>) -> Refusal {
         Refusal { who: Some(who.into()), ..self }
     }
 }
 
-/// What one token of the client led to.
+/// The result of processing one token from the client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SaslStep {
-    /// The exchange goes on: this token is sent.
+    /// The exchange continues. The server sends this token to the client.
     Challenge(Vec<u8>),
-    /// It is over and the client is logged in. `last` is the token of the last reply: none for GSSAPI
-    /// (it must travel as a null buffer), `rspauth` for DIGEST-MD5.
+    /// Authentication succeeded.
     Done {
-        /// Token of the last reply.
+        /// The token for the final reply. It is `rspauth` for DIGEST-MD5. For GSSAPI it is `None`, which must
+        /// be sent as a null buffer.
         last: Option<Vec<u8>>,
-        /// Who it is.
+        /// The authenticated client.
         login: Login,
     },
-    /// It is over and the client is refused.
+    /// Authentication failed.
     Refused(Refusal),
-    /// Our own fault, or a passing one (an unreadable keytab, a full queue): the socket is closed without a
-    /// reply, so that the client tries another server instead of giving up.
+    /// Authentication could not be completed because of a server-side or temporary problem, such as an
+    /// unreadable keytab or a full queue. The connection is closed without a reply, so that the client tries
+    /// another server instead of giving up.
     Broken(Refusal),
 }

@@ -1,4 +1,4 @@
-//! Providers: auth packets, logins, and what their ids match.
+//! Tests of the authentication providers: auth packets, SASL identities and ID matching.
 
 use super::*;
 

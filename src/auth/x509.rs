@@ -1,14 +1,17 @@
-//! Identities of clients that showed a certificate (`X509AuthenticationProvider`), and such names in ACLs.
+//! The `x509` scheme, which corresponds to ZooKeeper's `X509AuthenticationProvider`. This module derives
+//! identities from a client certificate and validates the distinguished names in ACLs.
 //!
 //! # Invariants
 //!
-//! * The name is compared as a whole and exactly. It comes from a verified certificate, never
-//!   from an auth packet.
+//! * Names are compared exactly and in full.
+//! * A client's name always comes from a verified certificate, never from an auth packet.
 
 use crate::types::Id;
 
-/// What a client with a certificate for `name` (RFC 2253, as Java prints it) is: `x509:<name>`, and
-/// `super` in front of it for the name of `X509AuthenticationProvider.superUser`.
+/// Returns the identities of a client whose certificate has the subject `name`, in Java's RFC 2253 format.
+///
+/// The client always gets `x509:<name>`. If `name` equals `super_user`
+/// (`X509AuthenticationProvider.superUser`), a `super` identity precedes it.
 pub fn identities(name: &str, super_user: Option<&str>) -> Vec<Id> {
     let mut ids = Vec::with_capacity(2);
     if super_user == Some(name) {
@@ -18,7 +21,7 @@ pub fn identities(name: &str, super_user: Option<&str>) -> Vec<Id> {
     ids
 }
 
-/// Keywords of attributes that Java knows (`AVAKeyword`), in capitals.
+/// The attribute keywords that Java recognizes (`AVAKeyword`), in upper case.
 const KEYWORDS: [&str; 21] = [
     "CN",
     "C",
@@ -43,12 +46,15 @@ const KEYWORDS: [&str; 21] = [
     "SERIALNUMBER",
 ];
 
-/// What may stand behind a backslash, beside two hexadecimal digits.
+/// The characters that a backslash may escape. A backslash may also be followed by two hexadecimal digits.
 const ESCAPED: &str = ",+<>#;\"\\= ";
 
-/// Is `id` a name that Java's `X500Principal` takes, so that an ACL may hold it? Attributes with known
-/// keywords or numbers, values escaped or in quotes, separated by `,`, `;` and `+`.
+/// Returns whether Java's `X500Principal` accepts `id`, which is the condition for using it in an ACL.
+///
+/// A name is a list of `keyword=value` attributes separated by `,`, `;` or `+`. A keyword is either one that
+/// Java knows or a numeric OID. Special characters in a value must be escaped or quoted.
 pub fn valid(id: &str) -> bool {
+    // Java accepts the empty name, but not one that consists of whitespace.
     if id.trim().is_empty() {
         return id.is_empty();
     }
@@ -73,6 +79,7 @@ fn valid_keyword(keyword: &str) -> bool {
     }
     let numbers = upper.strip_prefix("OID.").unwrap_or(&upper);
     let mut arcs = numbers.split('.').map(|arc| arc.parse::<u32>().ok().filter(|_| !arc.starts_with('+')));
+    // The first component of an OID is 0, 1 or 2. After 0 or 1, the second must be less than 40.
     match (arcs.next().flatten(), arcs.next().flatten()) {
         (Some(0 | 1), Some(second)) => second < 40 && arcs.all(|arc| arc.is_some()),
         (Some(2), Some(_)) => arcs.all(|arc| arc.is_some()),
@@ -80,9 +87,11 @@ fn valid_keyword(keyword: &str) -> bool {
     }
 }
 
-/// A value, and what follows its separator; `None` where it is malformed.
+/// Parses the attribute value at the start of `text`. Returns the value and, if a separator follows, the text
+/// after the separator. Returns `None` if the value is malformed.
 fn end_of_value(text: &str) -> Option<(&str, Option<&str>)> {
     let trimmed = text.trim_start_matches(' ');
+    // A value that starts with `#` is written in hexadecimal.
     if let Some(hex) = trimmed.strip_prefix('#') {
         let end = hex.find([',', ';', '+']).unwrap_or(hex.len());
         let digits = hex.get(..end)?.trim_end();
@@ -110,7 +119,7 @@ fn end_of_value(text: &str) -> Option<(&str, Option<&str>)> {
             ',' | ';' | '+' => return Some((trimmed.get(..at)?, trimmed.get(at + 1..))),
             '<' | '>' | '"' => return None,
             ' ' => {}
-            _ if quoted => return None, // text behind the closing quote
+            _ if quoted => return None, // Only spaces may follow the closing quote.
             _ => {}
         }
     }
@@ -131,7 +140,7 @@ mod tests {
         }
     }
 
-    /// The verdicts of `new X500Principal(id)` of Java 17.
+    /// The expected results are those of `new X500Principal(id)` in Java 17.
     #[test]
     fn names_of_acls_are_judged_as_java_does() {
         for good in [

@@ -1,17 +1,19 @@
-//! Appends past the page cache, in whole blocks: fewer trips to the medium for each sync.
+//! Appends to the transaction log with direct I/O (`O_DIRECT`), which reduces the number of device operations
+//! per sync.
 //!
-//! A file system notes the first write to reserved room in its journal, and a sync waits for that note as
-//! well. So room is filled with zeros a step ahead, and what a small append changes then is one block of
-//! data, which a sync only has to flush. The price: the last, unfinished block is written again with each append.
+//! The first write to preallocated space makes the file system update its journal, and a sync has to wait for
+//! that update as well as for the data. To avoid this, the space ahead of the log's end is overwritten with
+//! zeros in large chunks. A small append then changes only a data block, and the sync only has to flush the
+//! device. Direct I/O works in whole blocks, so each append rewrites the last partial block.
 //!
 //! # Invariants
 //!
-//! * A block is written again with the same bytes in front of the new ones, as the page cache does: whatever a
-//!   crash leaves of the write, what was durable before stays as it was.
-//! * Nothing is written behind the length that the file has.
-//! * Durability is not claimed here: `fdatasync` follows in any case.
-//! * What cannot be done here, or was done in part, is left to the page cache as a whole. The kernel keeps both ways
-//!   coherent; readers use the page cache.
+//! * When a block is rewritten, the bytes before the new data are unchanged, just as with a write through the
+//!   page cache. Data that was already durable therefore survives a crash during the write.
+//! * Nothing is written beyond the current length of the file.
+//! * A direct write is not assumed to be durable. The caller must still call `fdatasync`.
+//! * If a direct write is not possible or is incomplete, the whole append is repeated through the page cache.
+//!   Readers also use the page cache, and the kernel keeps it coherent with direct writes.
 
 use super::medium;
 use crate::limits::{APPEND_CLEARED, APPEND_SMALL};
@@ -21,28 +23,33 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-/// Positions, lengths and addresses of direct writes are multiples of this: a page, and the block of most media.
+/// The alignment of the offsets, lengths and buffer addresses of direct writes. It is the size of a memory
+/// page, and the block size of most devices.
 const BLOCK: usize = 4096;
 
-/// Writes the end of one file.
+/// Appends to one file with direct I/O.
 pub struct Appender {
     file: File,
-    /// Length of the file.
+    /// The length of the file, including preallocated space.
     len: u64,
-    /// Behind what was appended last, if that went this way.
+    /// The offset at which the previous append ended, or `None` if that append did not use direct I/O.
     end: Option<u64>,
-    /// Up to here the room holds records or zeros that were written, not only reserved.
+    /// The offset up to which the file has actually been written, with records or zeros, and not just
+    /// preallocated.
     cleared: u64,
-    /// Begins with the last, unfinished block.
+    /// The write buffer. Between appends, it starts with the contents of the last partial block.
     memory: Aligned,
-    /// Nobody writes to it: its pages are one page of zeros, and cost no memory.
+    /// A buffer of zeros. It is never modified, so the kernel maps all of it to the shared zero page and it
+    /// uses no memory.
     zeros: Aligned,
-    /// This file system or medium wants the page cache.
+    /// Set when a direct write has been rejected or was incomplete. All later appends then use the page
+    /// cache.
     refused: bool,
 }
 
 impl Appender {
-    /// For the file at `path`, which is empty. `None`: this file system wants its page cache.
+    /// Opens the file at `path`, which must be empty, for direct I/O. Returns `None` if that fails, for
+    /// example because the file system does not support it.
     pub fn open(path: &Path) -> Option<Appender> {
         let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
         let file = OpenOptions::new().write(true).custom_flags(flags).open(path).ok()?;
@@ -50,15 +57,22 @@ impl Appender {
         Some(Appender { file, len: 0, end: None, cleared: 0, memory, zeros, refused: false })
     }
 
-    /// The file is `len` bytes long now; behind its records there are zeros.
+    /// Records that the file has been extended to `len` bytes. The new space must read as zeros.
     pub fn grown(&mut self, len: u64) {
         self.len = len;
     }
 
-    /// Writes `bytes` at `at`, behind which there are only zeros. False: this append has to go by way of
-    /// `cached`, the same file.
+    /// Writes `bytes` at offset `at`, from which the file must contain only zeros. `cached` is a handle to
+    /// the same file that uses the page cache.
+    ///
+    /// Returns false if direct I/O could not be used. The caller must then write all of `bytes` through
+    /// `cached`.
     pub fn append(&mut self, cached: &File, bytes: &[u8], at: u64) -> io::Result<bool> {
+        // `end` is restored only on success, so the buffered partial block is not reused after an error or a
+        // fallback.
         let known = self.end.take() == Some(at);
+        // The write covers the whole blocks from `begin` to `stop`. It consists of `head` existing bytes, the
+        // new bytes, and zeros as padding.
         let head = usize::try_from(at % BLOCK as u64).unwrap_or(0);
         let begin = at - head as u64;
         let long = (head + bytes.len()).next_multiple_of(BLOCK);
@@ -66,10 +80,13 @@ impl Appender {
         if self.refused || stop > self.len {
             return Ok(false);
         }
+        // If this append does not continue the previous direct write, the existing bytes of the first block
+        // must be read from the file.
         if !known {
             cached.read_exact_at(self.memory.get(0, head), begin)?;
             self.cleared = self.cleared.max(at.next_multiple_of(BLOCK as u64));
         }
+        // Zeroing in advance writes every byte twice, which pays off only for small appends.
         if stop > self.cleared && bytes.len() <= APPEND_SMALL {
             self.clear()?;
         }
@@ -82,12 +99,14 @@ impl Appender {
         }
         self.cleared = self.cleared.max(stop);
         let end = at + bytes.len() as u64;
+        // Keep the new partial block in the buffer for the next append.
         self.memory.keep_end(long, usize::try_from(end % BLOCK as u64).unwrap_or(0));
         self.end = Some(end);
         Ok(true)
     }
 
-    /// Writes the next step of room with zeros. Where that is refused, the append behind it will be, too.
+    /// Writes zeros to the next chunk of preallocated space. A rejected write is ignored here, because the
+    /// append that follows will be rejected too.
     fn clear(&mut self) -> io::Result<()> {
         let room = usize::try_from(self.len - self.cleared).map_or(APPEND_CLEARED, |r| r.min(APPEND_CLEARED));
         let room = room - room % BLOCK;
@@ -98,8 +117,10 @@ impl Appender {
     }
 }
 
-/// Writes whole blocks. False if they were not all taken: a medium of other blocks says "invalid argument", and one
-/// that stops midway says why when the rest is tried again.
+/// Writes whole blocks, and returns whether all of them were written.
+///
+/// A device with a different block size fails with `EINVAL`, which is returned as false. So is a short write.
+/// If it was caused by a real error, the caller gets that error when it retries through the page cache.
 fn written(file: &File, blocks: &[u8], at: u64) -> io::Result<bool> {
     match medium::wait(|| file.write_at(blocks, at)) {
         Ok(n) => Ok(n == blocks.len()),
@@ -108,9 +129,10 @@ fn written(file: &File, blocks: &[u8], at: u64) -> io::Result<bool> {
     }
 }
 
-/// Zeroed memory whose usable part begins at a multiple of [`BLOCK`].
+/// A zero-initialized buffer whose usable part starts at an address that is a multiple of [`BLOCK`].
 struct Aligned {
     room: Vec<u8>,
+    /// The offset of the first aligned byte in `storage`.
     front: usize,
 }
 
@@ -121,12 +143,12 @@ impl Aligned {
         Aligned { room, front }
     }
 
-    /// `len` bytes from `at`; fewer only if they were not reserved.
+    /// Returns `len` bytes starting at offset `at`, or an empty slice if the buffer is too small.
     fn get(&mut self, at: usize, len: usize) -> &mut [u8] {
         self.room.get_mut(self.front + at..).and_then(|room| room.get_mut(..len)).unwrap_or_default()
     }
 
-    /// Makes room for `len` bytes; the first `keep` of them stay.
+    /// Grows the buffer to at least `len` bytes, preserving the first `keep` bytes.
     fn reserve(&mut self, len: usize, keep: usize) {
         if self.room.len() < len + BLOCK {
             let mut larger = Aligned::new(len.next_multiple_of(16 * BLOCK));
@@ -135,7 +157,7 @@ impl Aligned {
         }
     }
 
-    /// Of the first `len` bytes, whole blocks, the first `keep` ones of the last block go to the front.
+    /// Copies the first `keep` bytes of the block that ends at offset `len` to the start of the buffer.
     fn keep_end(&mut self, len: usize, keep: usize) {
         let from = self.front + len.saturating_sub(BLOCK);
         self.room.copy_within(from..from + keep, self.front);
@@ -149,7 +171,7 @@ mod tests {
     use crate::os::disk::RealDisk;
     use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
-    /// What stands at a position, 0 never.
+    /// Returns the test data for offset `at`. It is never zero, so it can be distinguished from padding.
     fn byte(at: u64) -> u8 {
         (at % 251) as u8 + 1
     }
@@ -158,7 +180,7 @@ mod tests {
         (at..at + len as u64).map(byte).collect()
     }
 
-    /// Lengths of appends: small ones, some around a block, a few long ones.
+    /// Generates pseudo-random append sizes: mostly small, some close to the block size, and a few large.
     fn lengths(seed: u64) -> impl Iterator<Item = usize> {
         let mut x = seed;
         std::iter::repeat_with(move || {
@@ -172,7 +194,7 @@ mod tests {
         })
     }
 
-    /// Appends to a log in `dir` beside a reader.
+    /// Appends to a log in `dir` while another thread verifies the data that has been synced.
     fn appends_are_read(dir: &Path) {
         let dir = tempfile::tempdir_in(dir).unwrap();
         let path = dir.path().join("log");
@@ -247,7 +269,7 @@ mod tests {
         assert!(appender.append(&cached, &[2; BLOCK], BLOCK as u64).unwrap());
         assert!(
             !appender.append(&cached, &[3; BLOCK + 1], 2 * BLOCK as u64).unwrap(),
-            "behind the last whole block"
+            "the write would extend beyond the last whole block of the file"
         );
         assert_eq!(cached.metadata().unwrap().len(), 3 * BLOCK as u64 + 1);
     }

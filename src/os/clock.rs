@@ -1,35 +1,37 @@
-//! The two clocks of the machine.
+//! Reads the monotonic clock, the wall clock and the CPU time of the current thread.
 //!
 //! # Invariants
 //!
-//! * [`mono`] is `CLOCK_MONOTONIC`: it never jumps, and starts when the machine does, not
-//!   when the process does, so that session ids of two runs of a server differ.
-//! * The wall clock is read for what clients and logs see, never for a time-out.
+//! * [`mono`] is `CLOCK_MONOTONIC`, which never jumps. It counts from the boot of the machine and not from
+//!   the start of the process, so two runs of a server generate different session IDs.
+//! * The wall clock is used for dates and for timestamps that clients and logs show. It is never used for
+//!   timeouts.
 
 use rustix::time::{ClockId, Timespec, clock_gettime};
 
 use crate::types::{Instant, Now};
 
-/// Both clocks.
+/// Returns the current monotonic and wall-clock time.
 #[inline]
 pub fn now() -> Now {
     Now { mono: mono(), wall_ms: wall_ms() }
 }
 
-/// The monotonic clock.
+/// Returns the current time of the monotonic clock.
 #[inline]
 pub fn mono() -> Instant {
     Instant(nanos(clock_gettime(ClockId::Monotonic)).max(1))
 }
 
-/// Milliseconds since 1970.
+/// Returns the wall-clock time in milliseconds since the Unix epoch.
 #[inline]
 pub fn wall_ms() -> i64 {
     let now = clock_gettime(ClockId::Realtime);
     now.tv_sec.saturating_mul(1000).saturating_add(now.tv_nsec / 1_000_000)
 }
 
-/// Processor time of this thread: how long others kept it waiting does not count. Costs a system call.
+/// Returns the CPU time that the current thread has used, which excludes time spent blocked or waiting for a
+/// CPU. Each call makes a system call.
 pub fn worked() -> Instant {
     Instant(nanos(clock_gettime(ClockId::ThreadCPUTime)).max(1))
 }

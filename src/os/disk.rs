@@ -1,9 +1,10 @@
-//! The real disk: positional reads and writes, fdatasync, fallocate, folder syncs.
+//! Implements the [`Disk`] trait on the real file system, with positional reads and writes, `fdatasync`,
+//! `fallocate` and directory syncs.
 //!
 //! # Invariants
 //!
-//! * A [`Synced`] is made only after `fdatasync` or `fsync` of the kernel said yes.
-//! * A file is never synced again after a sync of it failed: the handle keeps the first error.
+//! * A [`Synced`] is created only after `fdatasync` or `fsync` has succeeded.
+//! * Once a sync has failed, every later sync through the same handle fails too.
 
 use super::append::Appender;
 use super::medium;
@@ -16,20 +17,21 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The file system of this machine.
+/// The local file system.
 #[derive(Clone, Default)]
 pub struct RealDisk {
+    /// The lock files that are held. They are released when the last clone of this value is dropped.
     locks: Arc<Mutex<Vec<File>>>,
 }
 
 impl RealDisk {
-    /// With no folder locked.
+    /// Creates a handle that holds no directory locks.
     pub fn new() -> RealDisk {
         RealDisk::default()
     }
 }
 
-/// Puts the path into the text of an error: the kernel does not.
+/// Adds the path to an error's message, because errors from the operating system do not include it.
 fn named<T>(path: &Path, result: io::Result<T>) -> io::Result<T> {
     result.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", path.display())))
 }
@@ -58,14 +60,15 @@ impl Disk for RealDisk {
         named(from, std::fs::rename(from, to))
     }
 
-    /// The name goes at once. The room of a large file is given back when it is closed, on a thread that nobody waits
-    /// for: that can take a second, and the log's own thread removes files, too.
+    /// Unlinks the file immediately, but frees the blocks of a large file on a background thread. Freeing
+    /// them can take a second, and the thread that writes the transaction log is one of the callers.
     fn remove(&self, path: &Path) -> io::Result<()> {
+        // The kernel frees the blocks when the last descriptor is closed, so keep one open across the unlink.
         let large = |file: &File| file.metadata().is_ok_and(|m| m.len() >= FREED_ELSEWHERE_BYTES);
         let held = File::open(path).ok().filter(large);
         named(path, std::fs::remove_file(path))?;
         if let Some(file) = held {
-            // Without a thread it is closed here.
+            // If the thread cannot be spawned, the closure is dropped and the file is closed here.
             let _ = std::thread::Builder::new().name("free-space".to_owned()).spawn(move || drop(file));
         }
         Ok(())
@@ -84,7 +87,7 @@ impl Disk for RealDisk {
         for entry in named(path, std::fs::read_dir(path))? {
             let entry = named(path, entry)?;
             let is_dir = entry.path().is_dir();
-            // A name that is no text cannot be one of ours.
+            // The server never creates a file whose name is not valid UTF-8, so such entries are skipped.
             if let Ok(name) = entry.file_name().into_string() {
                 entries.push(DirEntry { name, is_dir });
             }
@@ -116,6 +119,7 @@ impl Disk for RealDisk {
         let file = named(&path, file)?;
         let locked = rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive);
         named(&path, locked.map_err(io::Error::from))?;
+        // The lock lasts only as long as the file stays open.
         self.locks.lock().unwrap_or_else(PoisonError::into_inner).push(file);
         Ok(())
     }
@@ -123,14 +127,17 @@ impl Disk for RealDisk {
     fn space(&self, path: &Path) -> io::Result<Option<Space>> {
         let v = named(path, rustix::fs::statvfs(path).map_err(io::Error::from))?;
         let total = v.f_blocks.saturating_mul(v.f_frsize);
+        // Some file systems, such as procfs, report a size of zero. Their free space is treated as unknown.
         Ok((total > 0).then(|| Space { free: v.f_bavail.saturating_mul(v.f_frsize), total }))
     }
 }
 
-/// An open file of this machine.
+/// An open file on the local file system.
 pub struct RealFile {
     file: File,
+    /// Writes with direct I/O. Present only for a newly created transaction log.
     appender: Option<Appender>,
+    /// Whether a sync of this file has failed.
     failed: bool,
 }
 
@@ -168,7 +175,8 @@ impl DiskFile for RealFile {
     }
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
-        // What was known of the end holds no more. Cuts are rare: the rest of the file needs no haste.
+        // Truncation invalidates what the appender knows about the end of the file. It is rare, so the rest
+        // of the file is simply written through the page cache.
         self.appender = None;
         self.file.set_len(len)
     }
@@ -181,7 +189,8 @@ impl DiskFile for RealFile {
         }
         match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), have, len - have) {
             Ok(()) => {}
-            // A file system without reservations: a hole with a last byte, as ZooKeeper makes it.
+            // The file system does not support `fallocate`. Create a sparse file by writing its last byte, as
+            // ZooKeeper does.
             Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => self.file.write_all_at(&[0], len - 1)?,
             Err(e) => return Err(e.into()),
         }
@@ -196,17 +205,19 @@ impl DiskFile for RealFile {
         let Ok(len) = self.len() else { return };
         if from < len {
             let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-            // A file system without holes keeps the room: nothing is lost but room.
+            // Errors are ignored. If the file system cannot punch holes, the space merely stays allocated.
             let _ = rustix::fs::fallocate(&self.file, flags, from, len - from);
         }
     }
 
     fn forget(&self, at: u64, len: u64) {
-        // What the kernel keeps all the same costs memory and nothing else.
+        // This is only advice. If the kernel keeps the pages cached, the only cost is memory.
         let _ = rustix::fs::fadvise(&self.file, at, std::num::NonZeroU64::new(len), Advice::DontNeed);
     }
 
     fn sync(&mut self) -> io::Result<Synced> {
+        // After a failed sync, the kernel may have discarded the dirty pages. A retry could then succeed
+        // although the data never reached the disk.
         if self.failed {
             return Err(io::Error::other("an earlier sync of this file failed"));
         }

@@ -1,19 +1,21 @@
-//! Random numbers of the operating system.
+//! Random numbers from the operating system.
 //!
-//! # Invariants
-//!
-//! * Values are handed into the core; nothing below the sans-IO line asks for one.
+//! The sans-I/O state machines never call this module. They receive random values as arguments, which keeps
+//! them deterministic in the simulator.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
-/// 64 random bits of the operating system. Without its generator (which no supported
-/// system lacks) the hasher seed of the standard library is used: never for secrets.
+/// Returns 64 random bits from the operating system.
+///
+/// If the system's generator fails, which should not happen on a supported system, this falls back to the
+/// standard library's hash seed. The result must therefore not be used for secrets.
 pub fn seed() -> u64 {
     getrandom::u64().unwrap_or_else(|_| RandomState::new().build_hasher().finish())
 }
 
-/// A number in 0..1.
+/// Returns a random number that is at least 0 and less than 1.
 pub fn fraction() -> f64 {
+    // An `f64` has 53 bits of precision, so only that many random bits are used.
     (seed() >> 11) as f64 / (1u64 << 53) as f64
 }
 

@@ -1,12 +1,13 @@
-//! Why a port is taken: somebody listens there, or a connection that this machine opened has it.
+//! Diagnoses why a port is already in use. Either another process is listening on it, or the kernel has
+//! assigned it to an outgoing connection.
 //!
-//! # Invariants
-//!
-//! * Only the kernel's tables of TCP sockets are read. If they cannot be read, the usual case is assumed: a listener.
+//! The diagnosis uses the kernel's TCP socket tables in `/proc`. If they cannot be read, it assumes the more
+//! common case of a listener.
 
 use std::fs;
 
-/// What to do about a port in use; `change` names the setting that has it.
+/// Returns advice for the operator when `port` is already in use. `change` names the setting that specifies
+/// the port.
 pub fn cure(port: u16, change: &str) -> String {
     // systemd's ProcSubset=pid hides /proc/net, but not the same files below /proc/self.
     let tables: Vec<String> = ["/proc/self/net/tcp", "/proc/self/net/tcp6"]
@@ -14,15 +15,17 @@ pub fn cure(port: u16, change: &str) -> String {
         .filter_map(|table| fs::read_to_string(table).ok())
         .collect();
     if tables.is_empty() || tables.iter().any(|table| has_listener(table, port)) {
-        return format!("another process listens there: end it, or change {change}");
+        return format!("another process is listening on this port; stop it, or change {change}");
     }
     format!(
-        "nobody listens there, a connection that this machine opened has the port: change {change} to one outside of \
-         net.ipv4.ip_local_port_range, or add it to net.ipv4.ip_local_reserved_ports"
+        "no process is listening on this port, but an outgoing connection is using it; change {change} \
+         to use a port outside net.ipv4.ip_local_port_range, or add the port to \
+         net.ipv4.ip_local_reserved_ports"
     )
 }
 
-/// Does a table of sockets have a listener on the port? Local address and state are the second and fourth column.
+/// Returns whether a socket table from `/proc` has a listening socket on `port`. The local address is in the
+/// second column, and the state is in the fourth.
 fn has_listener(table: &str, port: u16) -> bool {
     const LISTEN: &str = "0A";
     let local = format!(":{port:04X}");

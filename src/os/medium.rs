@@ -1,8 +1,7 @@
-//! How long a thread waited for the medium: what is the disk's time, and what is our own.
+//! Measures how long each thread waits for the storage device, so that disk latency can be distinguished from
+//! the server's own processing time.
 //!
-//! # Invariants
-//!
-//! * Syncs and writes past the page cache count; reads and writes by way of it do not.
+//! Syncs and direct writes are measured. Reads and writes that go through the page cache are not.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -13,7 +12,7 @@ thread_local! {
     static WAITED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// Does `work`, which waits for the medium.
+/// Runs `work`, which blocks on the storage device, and adds its duration to the current thread's total.
 pub(super) fn wait<T>(work: impl FnOnce() -> T) -> T {
     let begun = clock::mono();
     let done = work();
@@ -21,7 +20,7 @@ pub(super) fn wait<T>(work: impl FnOnce() -> T) -> T {
     done
 }
 
-/// How long this thread has waited since the last call.
+/// Returns how long the current thread has waited for the storage device since the last call.
 pub fn take_waited() -> Duration {
     WAITED.take()
 }

@@ -1,4 +1,5 @@
-//! Clock, entropy, the real disk, signals, limits of the process, the log.
+//! The interface to the operating system: clocks, random numbers, the file system, signals, systemd, process
+//! limits and statistics, and logging.
 
 mod append;
 pub mod clock;

@@ -1,9 +1,11 @@
-//! Tells systemd how the service is (`sd_notify`), where it asked for that.
+//! Reports the state of the service to systemd with the `sd_notify` protocol.
+//!
+//! Notifications are sent only if `NOTIFY_SOCKET` is set.
 //!
 //! # Invariants
 //!
-//! * Without `NOTIFY_SOCKET` there is no [`Notify`]; a socket that does not answer is not waited for.
-//! * A status is one line, whatever it is made of.
+//! * Sending a notification never blocks.
+//! * A status text is always sent as a single line, because a line break would start a new protocol field.
 
 use std::ffi::OsStr;
 use std::io;
@@ -16,7 +18,7 @@ use rustix::process::getpid;
 
 use super::clock;
 
-/// The way to the service manager.
+/// A socket for sending notifications to the service manager.
 #[derive(Debug)]
 pub struct Notify {
     socket: UnixDatagram,
@@ -25,8 +27,8 @@ pub struct Notify {
 }
 
 impl Notify {
-    /// What the environment of this process names; `None` where nobody wants to be told, or where
-    /// there is no such socket.
+    /// Creates a notifier from the environment variables that systemd sets. Returns `None` if `NOTIFY_SOCKET`
+    /// is unset or invalid, or if no socket can be created.
     pub fn from_environment() -> Option<Notify> {
         let watchdog = watchdog(
             std::env::var("WATCHDOG_USEC").ok().as_deref(),
@@ -36,11 +38,12 @@ impl Notify {
         Notify::to(&std::env::var_os("NOTIFY_SOCKET")?, watchdog).ok()
     }
 
-    /// The way to a path, or to an abstract name that begins with `@`.
+    /// Creates a notifier that sends to the socket `name`, which is either a path or an abstract name that
+    /// starts with `@`.
     ///
     /// # Errors
     ///
-    /// The name is none, or there is no socket to be had.
+    /// Returns an error if the name is invalid or no socket can be created.
     pub fn to(name: &OsStr, watchdog: Option<Duration>) -> io::Result<Notify> {
         let manager = match name.as_bytes().split_first() {
             Some((b'@', rest)) => SocketAddr::from_abstract_name(rest)?,
@@ -52,50 +55,55 @@ impl Notify {
         Ok(Notify { socket, manager, watchdog })
     }
 
-    /// How long the manager waits for a sign of life before it ends the process.
+    /// Returns the watchdog timeout, if there is one. The service manager kills the process if it receives no
+    /// keep-alive for this long.
     pub fn watchdog(&self) -> Option<Duration> {
         self.watchdog
     }
 
-    /// The service serves, or serves again after [`Notify::reloading`].
+    /// Reports that the service is ready, either after startup or after [`Notify::reloading`].
     pub fn ready(&self, status: &str) {
         self.send(&format!("READY=1\nSTATUS={}", line(status)));
     }
 
-    /// How the service is, for people.
+    /// Sets the human-readable status that `systemctl status` shows.
     pub fn status(&self, status: &str) {
         self.send(&format!("STATUS={}", line(status)));
     }
 
-    /// A reload has begun. The time lets `Type=notify-reload` of newer managers tell it from an older one.
+    /// Reports that a reload has started. With `Type=notify-reload`, newer versions of systemd use the
+    /// timestamp to distinguish this reload from an earlier one.
     pub fn reloading(&self) {
         let micros = clock::mono().0 / 1000;
         self.send(&format!("RELOADING=1\nMONOTONIC_USEC={micros}\nSTATUS=reloading"));
     }
 
-    /// A sign of life.
+    /// Sends a keep-alive to the watchdog.
     pub fn alive(&self) {
         self.send("WATCHDOG=1");
     }
 
-    /// The service ends.
+    /// Reports that the service is shutting down.
     pub fn stopping(&self, status: &str) {
         self.send(&format!("STOPPING=1\nSTATUS={}", line(status)));
     }
 
-    /// A manager that is away, or behind, is not waited for: it learns the next state.
+    /// Sends a notification without blocking. If the service manager is unreachable or its queue is full, the
+    /// notification is dropped.
     fn send(&self, state: &str) {
         let _ = self.socket.send_to_addr(state.as_bytes(), &self.manager);
     }
 }
 
-/// The watchdog's time, if it is meant for this process.
+/// Parses `WATCHDOG_USEC`. Returns `None` if the watchdog is disabled, or if `WATCHDOG_PID` names a process
+/// other than `own`.
 fn watchdog(micros: Option<&str>, pid: Option<&str>, own: Option<u32>) -> Option<Duration> {
     let ours = pid.is_none_or(|pid| own.is_some() && pid.parse().ok() == own);
     let micros = micros?.parse().ok().filter(|&micros: &u64| micros > 0 && ours)?;
     Some(Duration::from_micros(micros))
 }
 
+/// Replaces line breaks and other control characters with spaces.
 fn line(status: &str) -> String {
     status.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
@@ -115,7 +123,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("notify");
         let systemd = UnixDatagram::bind(&path).expect("a socket");
-        let notify = Notify::to(path.as_os_str(), None).expect("a way");
+        let notify = Notify::to(path.as_os_str(), None).expect("a notifier");
         notify.ready("leader\nREADY=0");
         assert_eq!(received(&systemd), "READY=1\nSTATUS=leader READY=0");
         notify.alive();
@@ -133,11 +141,11 @@ mod tests {
         let name = format!("oxkeeper-notify-{}", getpid().as_raw_nonzero());
         let address = SocketAddr::from_abstract_name(name.as_bytes()).expect("a name");
         let systemd = UnixDatagram::bind_addr(&address).expect("a socket");
-        Notify::to(OsStr::new(&format!("@{name}")), None).expect("a way").alive();
+        Notify::to(OsStr::new(&format!("@{name}")), None).expect("a notifier").alive();
         assert_eq!(received(&systemd), "WATCHDOG=1");
         assert!(Notify::to(OsStr::new(""), None).is_err());
-        // Nobody there: nothing happens.
-        Notify::to(OsStr::new("/nowhere/at/all"), None).expect("a way").alive();
+        // Sending to a socket that does not exist is silently ignored.
+        Notify::to(OsStr::new("/nowhere/at/all"), None).expect("a notifier").alive();
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! Figures of the process and its host: CPU, memory, file descriptors, account.
+//! Statistics about the process and its host: CPU time, memory, file descriptors and the user account.
 //!
-//! These figures only inform, so one that cannot be read is unknown and never an error. The packaged unit hides
-//! everything in /proc but the process's own directory (`ProcSubset=pid`); figures of the host therefore come from
-//! system calls.
+//! These values are only informational, so one that cannot be read is reported as unknown instead of causing
+//! an error. The packaged systemd unit hides everything in `/proc` except the process directories
+//! (`ProcSubset=pid`), so values for the host are obtained through system calls.
 
 use std::fs;
 use std::sync::OnceLock;
@@ -12,7 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::types::process::{EnvironmentFacts, ProcessFigures};
 
-/// The process at this moment.
+/// Returns the current resource usage of the process.
 pub fn figures() -> ProcessFigures {
     let stat = read("/proc/self/stat").and_then(|text| Stat::parse(&text));
     let ticks = rustix::param::clock_ticks_per_second().max(1) as f64;
@@ -28,14 +28,14 @@ pub fn figures() -> ProcessFigures {
     }
 }
 
-/// Open file descriptors, without the one this count needs. Costs a directory
-/// listing of as many entries.
+/// Returns the number of open file descriptors, excluding the one that is used to count them. This lists
+/// `/proc/self/fd`, so the cost grows with that number.
 pub fn open_fds() -> Option<u64> {
     let entries = fs::read_dir("/proc/self/fd").ok()?.count();
     u64::try_from(entries).ok().map(|n| n.saturating_sub(1))
 }
 
-/// The fields of /proc/self/stat that are used here.
+/// The fields of `/proc/self/stat` that this module uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Stat {
     cpu_ticks: u64,
@@ -46,12 +46,12 @@ struct Stat {
 }
 
 impl Stat {
-    /// The name of the process, in parentheses, may itself hold blanks and
-    /// parentheses: fields are counted after the last one.
+    /// Parses the contents of `/proc/self/stat`. The process name is in parentheses and may itself contain
+    /// spaces and parentheses, so fields are counted from the last `)`.
     fn parse(text: &str) -> Option<Self> {
         let (_, after) = text.rsplit_once(')')?;
         let fields: Vec<&str> = after.split_ascii_whitespace().collect();
-        // The first of these is field 3 of proc(5).
+        // The first field after the name is number 3 in proc(5).
         let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
         Some(Self {
             cpu_ticks: field(14)?.saturating_add(field(15)?),
@@ -63,14 +63,14 @@ impl Stat {
     }
 }
 
-/// Seconds since 1970 at which the host booted. It is computed once, because alert rules take any change of the
-/// process's start time for a restart.
+/// Returns the boot time of the host in seconds since the Unix epoch. It is computed only once, because
+/// alerting rules interpret any change in the process's start time as a restart.
 fn boot_time() -> i64 {
     static BOOT_TIME: OnceLock<i64> = OnceLock::new();
     *BOOT_TIME.get_or_init(|| (clock_gettime(ClockId::Realtime) - clock_gettime(ClockId::Boottime)).tv_sec)
 }
 
-/// Machine and account, for `envi`.
+/// Returns information about the host and the user account, for the `envi` command.
 pub fn environment() -> EnvironmentFacts {
     let uname = rustix::system::uname();
     let account = read("/etc/passwd").and_then(|text| account(&text, getuid().as_raw()));
@@ -91,7 +91,7 @@ pub fn environment() -> EnvironmentFacts {
     }
 }
 
-/// Name and home directory of the account `uid` in the text of /etc/passwd.
+/// Returns the name and home directory of the user `uid`, given the contents of `/etc/passwd`.
 fn account(passwd: &str, uid: u32) -> Option<(String, String)> {
     passwd.lines().find_map(|line| {
         let fields: Vec<&str> = line.split(':').collect();
@@ -102,14 +102,14 @@ fn account(passwd: &str, uid: u32) -> Option<(String, String)> {
     })
 }
 
-/// Bytes of a line of /proc/meminfo.
+/// Returns the value of `key` in bytes, given the contents of `/proc/meminfo`.
 fn meminfo(text: &str, key: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(key))?;
     let kilobytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kilobytes.checked_mul(1024)
 }
 
-/// Memory that the process may use, in bytes.
+/// The total and the free memory that is available to the process, in bytes.
 #[derive(Debug, Clone, Copy)]
 struct Memory {
     limit: u64,
@@ -119,24 +119,27 @@ struct Memory {
 fn host_memory() -> Memory {
     let info = rustix::system::sysinfo();
     let bytes = |units| u64::saturating_mul(units, info.mem_unit.into());
-    // MemAvailable also counts the page cache that could be freed. It exists from Linux 3.14 on.
+    // `MemAvailable` is preferred because it includes page cache that can be reclaimed. It requires Linux
+    // 3.14 or later.
     let available = read("/proc/meminfo").and_then(|text| meminfo(&text, "MemAvailable:"));
     let unused = bytes(info.freeram.saturating_add(info.bufferram));
     Memory { limit: bytes(info.totalram), free: available.unwrap_or(unused) }
 }
 
-/// `None` if the process's control group sets no limit.
+/// Returns the memory limit and free memory of the process's control group, or `None` if the group has no
+/// limit.
 fn control_group_memory() -> Option<Memory> {
     let files = memory_controller_files(&read("/proc/self/cgroup")?)?;
     let [limit, used] = files.map(|file| read(&file)?.trim().parse::<u64>().ok());
     Some(Memory { limit: limit?, free: limit?.saturating_sub(used.unwrap_or(0)) })
 }
 
-/// The files that hold the memory limit and the memory in use, given the text of /proc/self/cgroup.
+/// Returns the paths of the files with the memory limit and the memory usage, given the contents of
+/// `/proc/self/cgroup`.
 fn memory_controller_files(groups: &str) -> Option<[String; 2]> {
     let group =
         |marker| groups.lines().find_map(|line| Some(line.split_once(marker)?.1.trim_end_matches('/')));
-    // A host that mounts both versions has the memory controller in version 1.
+    // If a host mounts both cgroup v1 and v2, the memory controller is in v1.
     if let Some(path) = group(":memory:") {
         let files = ["memory.limit_in_bytes", "memory.usage_in_bytes"];
         return Some(files.map(|file| format!("/sys/fs/cgroup/memory{path}/{file}")));

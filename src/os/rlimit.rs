@@ -1,19 +1,17 @@
-//! Limits of the process.
+//! Raises the process's limit on open files.
 //!
-//! # Invariants
-//!
-//! * Limits are only raised, and only as far as the operator allows (the hard limit).
+//! Only the soft limit is changed, so the hard limit that the operator has set still applies.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Raises the limit of open files to what is allowed; the number in force, `None`
-/// when there is no limit.
+/// Raises the soft limit on open files to the hard limit. Returns the limit that is now in effect, or `None`
+/// if there is no limit.
 pub fn raise_open_files() -> Option<u64> {
     let now = getrlimit(Resource::Nofile);
     let wanted = Rlimit { current: now.maximum, maximum: now.maximum };
     match setrlimit(Resource::Nofile, wanted) {
         Ok(()) => now.maximum,
-        Err(_) => now.current, // some systems refuse the hard limit; the soft one serves
+        Err(_) => now.current, // Some systems reject this, and the old limit then applies.
     }
 }
 

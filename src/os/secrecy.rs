@@ -1,9 +1,7 @@
-//! What keeps secrets in this process and in its files: no core dumps, no data in the text of
-//! a panic, and who else may read a file.
+//! Prevents secrets from leaking through core dumps, panic messages and file permissions.
 //!
-//! # Invariants
-//!
-//! * Protection that the system refuses is reported, never assumed.
+//! If the operating system refuses to enable a protection, the failure is returned so that the caller can
+//! report it.
 
 use std::any::Any;
 use std::os::unix::fs::MetadataExt as _;
@@ -12,27 +10,28 @@ use std::path::Path;
 use rustix::process::{DumpableBehavior, Resource, Rlimit, getuid, set_dumpable_behavior, setrlimit};
 use tracing::error;
 
-/// From now on this process leaves no core file, and only root can look into its memory.
+/// Disables core dumps for this process, and prevents users other than root from reading its memory.
 ///
 /// # Errors
 ///
-/// The system refuses; the text says what.
+/// Returns a message that names the operation that failed.
 pub fn forbid_core_dumps() -> Result<(), String> {
     setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })
         .map_err(|e| format!("RLIMIT_CORE: {e}"))?;
     set_dumpable_behavior(DumpableBehavior::NotDumpable).map_err(|e| format!("PR_SET_DUMPABLE: {e}"))
 }
 
-/// From now on a panic is reported by place and thread. Its text is told where it is part of
-/// the program; one that was put together at run time may hold data and is withheld, unless
-/// `tell` allows it.
+/// Installs a panic hook that reports the thread and the source location of a panic.
+///
+/// The panic message is included if it is a string literal. A message that was formatted at run time may
+/// contain user data, so it is included only if `tell` is true.
 pub fn guard_panics(tell: bool) {
     std::panic::set_hook(Box::new(move |info| {
         let thread = std::thread::current();
-        let name = thread.name().unwrap_or("without a name");
+        let name = thread.name().unwrap_or("<unnamed>");
         let place = info.location().map(ToString::to_string).unwrap_or_default();
         let text = panic_text(info.payload(), tell);
-        // The log may be what panicked: standard error is told as well.
+        // Write to standard error as well, because the panic may have come from the logging code.
         eprintln!("bug: the thread {name} panicked at {place}: {text}");
         error!("bug: the thread {name} panicked at {place}: {text}");
     }));
@@ -42,22 +41,25 @@ fn panic_text(payload: &(dyn Any + Send), tell: bool) -> &str {
     match (payload.downcast_ref::<&'static str>(), payload.downcast_ref::<String>()) {
         (Some(text), _) => text,
         (None, Some(text)) if tell => text,
-        _ => "its text may hold data and is withheld (process.coreDumps=true tells it)",
+        _ => "the message is hidden because it may contain user data (set process.coreDumps=true to show it)",
     }
 }
 
-/// How a file is open to others than the account that needs it.
+/// Describes a file that other users can read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exposed {
-    /// Permission bits.
+    /// The file's permission bits.
     pub mode: u32,
-    /// The command that closes it.
+    /// A `chmod` command that removes the other users' access.
     pub cure: String,
 }
 
-/// May others read the file? Everybody's bit always counts; the group's only where the file is
-/// our own, because a file of root's that a service may read belongs to the service's group.
-/// `None` as well where the file is not there: whoever needs it will say so.
+/// Checks whether other users can read the file at `path`.
+///
+/// A world-readable file is always reported. A group-readable file is reported only if the server's user owns
+/// it, because group access is the usual way to let a service read a file that root owns.
+///
+/// Returns `None` for a missing file, which is reported by the code that tries to open it.
 pub fn exposed(path: &Path) -> Option<Exposed> {
     let meta = std::fs::metadata(path).ok()?;
     let mode = meta.mode() & 0o7777;
@@ -65,6 +67,7 @@ pub fn exposed(path: &Path) -> Option<Exposed> {
     let everybody = mode & 0o004 != 0;
     let group = own && mode & 0o040 != 0;
     let bits = if own { "go-rwx" } else { "o-rwx" };
+    // Escape single quotes so that the command can be pasted into a shell.
     let quoted = path.display().to_string().replace('\'', "'\\''");
     (everybody || group).then(|| Exposed { mode, cure: format!("chmod {bits} '{quoted}'") })
 }

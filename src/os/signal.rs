@@ -1,20 +1,18 @@
-//! Signals that ask the server for something: to end, to read its configuration again.
+//! Handles the signals that ask the server to shut down or to reload its configuration.
 //!
-//! # Invariants
-//!
-//! * The handlers stand before the server is reachable: a signal is never lost, and
-//!   never the default death.
+//! The handlers must be installed before the server accepts connections. From then on, these signals are
+//! never lost and never trigger their default action of killing the process.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Which signal came.
+/// A signal that asks the server to shut down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// SIGTERM: the service manager.
+    /// SIGTERM, usually from the service manager.
     Terminate,
-    /// SIGINT: a terminal.
+    /// SIGINT, usually from a terminal.
     Interrupt,
 }
 
@@ -27,11 +25,11 @@ impl std::fmt::Display for Ending {
     }
 }
 
-/// What a signal asks for.
+/// The action that a signal requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignalRequest {
     End(Ending),
-    /// SIGHUP: what can change in a running server is read again.
+    /// SIGHUP: reload the settings that can be changed while the server is running.
     Reload,
 }
 
@@ -44,11 +42,11 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Takes over the signals. Call it inside the runtime.
+    /// Installs the signal handlers. Must be called from within a tokio runtime.
     ///
     /// # Errors
     ///
-    /// The system refuses a handler.
+    /// Returns an error if a handler cannot be installed.
     pub fn new() -> io::Result<Signals> {
         Ok(Signals {
             terminate: signal(SignalKind::terminate())?,
@@ -57,7 +55,8 @@ impl Signals {
         })
     }
 
-    /// Waits for one of any kind. Several of a kind that came meanwhile are one.
+    /// Waits for the next signal. Signals of the same kind that arrived since the last call are merged into
+    /// one.
     pub async fn next(&mut self) -> SignalRequest {
         tokio::select! {
             _ = self.terminate.recv() => SignalRequest::End(Ending::Terminate),
@@ -66,7 +65,7 @@ impl Signals {
         }
     }
 
-    /// Waits for one that asks for the end; others wait for [`Signals::next`].
+    /// Waits for SIGTERM or SIGINT. A SIGHUP stays pending until [`Signals::next`] is called.
     pub async fn ending(&mut self) -> Ending {
         tokio::select! {
             _ = self.terminate.recv() => Ending::Terminate,

@@ -1,10 +1,13 @@
-//! What is read out of a certificate: subject, validity, serial number, hosts, public key, extensions.
+//! Parses the fields of an X.509 certificate that the server needs: subject, validity period, serial number,
+//! host names, public key and extensions.
+//!
+//! This module makes no trust decisions. Chains and signatures are verified by rustls-webpki.
 //!
 //! # Invariants
 //!
-//! * Nothing here decides about trust: chains and signatures are rustls-webpki's.
-//! * One certificate is one identity: its subject as a whole, never one of its parts.
-//! * The common name is a host only where no alternative name is a DNS name or an address.
+//! * A certificate has exactly one identity: its complete subject, never a single attribute of it.
+//! * The common name is used as a host name only if no subject alternative name is a DNS name or an IP
+//!   address.
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
@@ -14,61 +17,65 @@ use crate::types::der::{
     BOOLEAN, Der, Element, GENERALIZED_TIME, INTEGER, Malformed, OCTET_STRING, OID, SEQUENCE, SET, UTC_TIME,
 };
 
-/// Extension with the alternative names of the subject (2.5.29.17), as contents of its OID.
+/// The OID of the `subjectAltName` extension (2.5.29.17). Like all OIDs here, it is DER-encoded without tag
+/// and length.
 const ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1d, 17];
-/// Extension that makes an authority (2.5.29.19).
+/// The OID of the `basicConstraints` extension (2.5.29.19), which marks a certificate authority (CA).
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 19];
-/// Extension with the names that an authority may certify (2.5.29.30).
+/// The OID of the `nameConstraints` extension (2.5.29.30), which restricts the names that a CA may certify.
 const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 30];
-/// The attribute `commonName` (2.5.4.3).
+/// The OID of the `commonName` attribute (2.5.4.3).
 const COMMON_NAME: &[u8] = &[0x55, 4, 3];
-/// `dNSName` and `iPAddress` among alternative names.
+/// The tag of a `dNSName` in the list of subject alternative names.
 const DNS_NAME: u8 = 0x82;
+/// The tag of an `iPAddress` in the list of subject alternative names.
 const IP_ADDRESS: u8 = 0x87;
-/// Strings whose bytes are read as UTF-8: UTF8, Printable, T61, IA5.
+/// The tags of the string types that are decoded as UTF-8: `UTF8String`, `PrintableString`, `T61String` and
+/// `IA5String`.
 const STRINGS: [u8; 4] = [0x0c, 0x13, 0x14, 0x16];
 
-/// One extension.
+/// An X.509 extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Extension<'a> {
-    /// Contents of its OID.
+    /// The extension's OID, without tag and length.
     pub id: &'a [u8],
-    /// Contents of the flag that makes it critical, if that is there.
+    /// The value of the `critical` flag, if the flag is present. It is a slice of the certificate so that its
+    /// offset can be computed.
     pub critical: Option<&'a [u8]>,
-    /// What it says, DER.
+    /// The DER-encoded value of the extension.
     pub value: &'a [u8],
 }
 
-/// Facts of one certificate.
+/// The parsed fields of a certificate, borrowed from its DER encoding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate<'a> {
-    /// X.509 version, from 1.
+    /// The X.509 version, where 1 means v1.
     pub version: u8,
-    /// Contents of the subject's `SEQUENCE`.
+    /// The contents of the subject's `SEQUENCE`.
     pub subject: &'a [u8],
-    /// Contents of the issuer's `SEQUENCE`.
+    /// The contents of the issuer's `SEQUENCE`.
     pub issuer: &'a [u8],
-    /// Contents of the serial number.
+    /// The serial number as big-endian bytes.
     pub serial: &'a [u8],
-    /// First second of its validity, Unix time.
+    /// The start of the validity period (inclusive), in seconds since the Unix epoch.
     pub not_before: i64,
-    /// Last second of its validity, Unix time.
+    /// The end of the validity period (inclusive), in seconds since the Unix epoch.
     pub not_after: i64,
-    /// Contents of the OID of the algorithm it is signed with.
+    /// The OID of the signature algorithm, without tag and length.
     pub signed_with: &'a [u8],
-    /// The `SubjectPublicKeyInfo`, whole.
+    /// The complete DER encoding of the `SubjectPublicKeyInfo`.
     pub public_key: &'a [u8],
-    /// Everything that the signature covers, DER.
+    /// The complete DER encoding of the `TBSCertificate`, which is the part that the issuer signed.
     pub signed: &'a [u8],
     extensions: Der<'a>,
 }
 
 impl<'a> Certificate<'a> {
-    /// Reads a certificate (RFC 5280, section 4.1).
+    /// Parses a DER-encoded certificate (RFC 5280, section 4.1).
     ///
     /// # Errors
     ///
-    /// [`Malformed`] where it is none.
+    /// Returns [`Malformed`] if `der` is not a certificate or has trailing bytes.
     pub fn read(der: &'a [u8]) -> Result<Certificate<'a>, Malformed> {
         let mut outer = Der(der);
         let mut certificate = outer.expect(SEQUENCE)?.inside();
@@ -78,7 +85,7 @@ impl<'a> Certificate<'a> {
         let covered = certificate.expect(SEQUENCE)?;
         let mut signed = covered.inside();
         let version = match signed.optional(0xa0) {
-            // Counted from 0, and left out where it is 0.
+            // The encoded value is the version minus 1. A v1 certificate omits the field.
             Some(number) => number.inside().expect(INTEGER)?.value.last().map_or(1, |n| n.saturating_add(1)),
             None => 1,
         };
@@ -89,6 +96,7 @@ impl<'a> Certificate<'a> {
         let (not_before, not_after) = (time(validity.element()?)?, time(validity.element()?)?);
         let subject = signed.expect(SEQUENCE)?.value;
         let public_key = signed.expect(SEQUENCE)?.whole;
+        // Skip the optional `issuerUniqueID` and `subjectUniqueID`, which precede the extensions.
         for unique_id in [0x81, 0x82] {
             signed.optional(unique_id);
         }
@@ -110,7 +118,7 @@ impl<'a> Certificate<'a> {
         })
     }
 
-    /// Its extensions, up to the first that is malformed.
+    /// Iterates over the extensions, stopping at the first malformed one.
     pub fn extensions(&self) -> impl Iterator<Item = Extension<'a>> + use<'a> {
         let mut list = self.extensions;
         std::iter::from_fn(move || {
@@ -121,7 +129,7 @@ impl<'a> Certificate<'a> {
         })
     }
 
-    /// Does it say that it is an authority?
+    /// Returns whether the `basicConstraints` extension marks this as a CA certificate.
     pub fn is_authority(&self) -> bool {
         let constraints = self.extensions().find(|extension| extension.id == BASIC_CONSTRAINTS);
         let read = |constraints: Extension<'_>| {
@@ -135,17 +143,18 @@ impl<'a> Certificate<'a> {
         constraints.and_then(read).unwrap_or(false)
     }
 
-    /// Does it limit the names that its subject may certify?
+    /// Returns whether the certificate restricts the names for which its subject may issue certificates.
     pub fn has_name_constraints(&self) -> bool {
         self.extensions().any(|extension| extension.id == NAME_CONSTRAINTS)
     }
 
-    /// The DNS names and addresses it is for. Where no alternative name is one, the common name counts,
-    /// whatever text it is.
+    /// Returns the DNS names and IP addresses among the subject alternative names. If there are none, returns
+    /// the common name instead, even if it is not a valid host name.
     ///
     /// # Errors
     ///
-    /// [`Malformed`] alternative names: then nothing else counts either.
+    /// Returns [`Malformed`] if the alternative names cannot be parsed. The common name is not used in that
+    /// case.
     pub fn hosts(&self) -> Result<Vec<String>, Malformed> {
         let mut hosts = Vec::new();
         if let Some(names) = self.extensions().find(|extension| extension.id == ALTERNATIVE_NAMES) {
@@ -167,7 +176,7 @@ impl<'a> Certificate<'a> {
         Ok(hosts)
     }
 
-    /// The most specific common name of the subject, where it is text.
+    /// Returns the last, and therefore most specific, common name in the subject, if it is a valid string.
     pub fn common_name(&self) -> Option<&'a str> {
         let (mut names, mut found) = (Der(self.subject), None);
         while let Ok(relative) = names.expect(SET) {
@@ -182,31 +191,32 @@ impl<'a> Certificate<'a> {
         found.filter(|text| STRINGS.contains(&text.tag)).and_then(|text| std::str::from_utf8(text.value).ok())
     }
 
-    /// What a message calls it: its subject, or its serial number where that is no name.
+    /// Returns a name for the certificate in messages: its subject, or its serial number if the subject
+    /// cannot be formatted.
     pub fn title(&self) -> String {
         self.name().unwrap_or_else(|_| format!("serial number {}", self.serial_text()))
     }
 
-    /// Its identity: the subject in Java's RFC 2253 form.
+    /// Returns the subject in Java's RFC 2253 format. This is the identity of the certificate's owner.
     ///
     /// # Errors
     ///
-    /// [`BadName`] for a subject that cannot be one.
+    /// Returns an error if the subject cannot be used as an identity.
     pub fn name(&self) -> Result<String, BadName> {
         rfc2253(self.subject)
     }
 
-    /// Is it signed by its own subject, as far as names tell?
+    /// Returns whether the subject and the issuer are the same name. The signature is not checked.
     pub fn is_self_issued(&self) -> bool {
         self.subject == self.issuer
     }
 
-    /// Is it valid at this second of Unix time?
+    /// Returns whether the validity period includes the given time, in seconds since the Unix epoch.
     pub fn is_valid_at(&self, seconds: i64) -> bool {
         (self.not_before..=self.not_after).contains(&seconds)
     }
 
-    /// The serial number as `openssl` prints it.
+    /// Returns the serial number in upper-case hexadecimal, as `openssl` prints it.
     pub fn serial_text(&self) -> String {
         let digits = self.serial.iter().skip_while(|b| **b == 0);
         digits.fold(String::new(), |mut text, b| {
@@ -216,18 +226,20 @@ impl<'a> Certificate<'a> {
     }
 }
 
-/// An address as alternative names have it.
+/// Parses an `iPAddress` alternative name, which has 4 bytes for IPv4 and 16 for IPv6.
 fn address(bytes: &[u8]) -> Result<IpAddr, Malformed> {
     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).map_err(|_| Malformed)
 }
 
-/// `UTCTime` or `GeneralizedTime` in the forms RFC 5280 allows, as Unix time.
+/// Parses a `UTCTime` or `GeneralizedTime` into seconds since the Unix epoch. Only the formats that RFC 5280
+/// allows are accepted.
 fn time(element: Element<'_>) -> Result<i64, Malformed> {
     let digits = element.value.strip_suffix(b"Z").ok_or(Malformed)?;
     let (year, rest) = match element.tag {
         UTC_TIME => {
             let (year, rest) = number(digits, 2)?;
+            // RFC 5280 maps two-digit years to the range 1950 to 2049.
             (if year < 50 { 2000 + year } else { 1900 + year }, rest)
         }
         GENERALIZED_TIME => number(digits, 4)?,
@@ -246,6 +258,7 @@ fn time(element: Element<'_>) -> Result<i64, Malformed> {
     Ok(days(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
 }
 
+/// Parses the first `n` bytes as a decimal number, and returns it with the remaining bytes.
 fn number(digits: &[u8], n: usize) -> Result<(i64, &[u8]), Malformed> {
     let (digits, rest) = digits.split_at_checked(n).ok_or(Malformed)?;
     let value =
@@ -253,8 +266,10 @@ fn number(digits: &[u8], n: usize) -> Result<(i64, &[u8]), Malformed> {
     Ok((value.ok_or(Malformed)?, rest))
 }
 
-/// Days from 1970-01-01 in the Gregorian calendar, counting years from March.
+/// Returns the number of days from 1970-01-01 to the given date in the Gregorian calendar.
 fn days(year: i64, month: i64, day: i64) -> i64 {
+    // Years are counted from March, so that the leap day is the last day of a year. An era is the 400-year
+    // cycle of the calendar, which has 146,097 days.
     let year = if month <= 2 { year - 1 } else { year };
     let era = year.div_euclid(400);
     let of_era = year.rem_euclid(400);
@@ -316,7 +331,7 @@ mod tests {
         let at = der.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap();
         der[at + 4] = 0;
         assert_eq!(Certificate::read(&der).unwrap().version, 1);
-        // Left out: the two sequences around it are five bytes shorter.
+        // Remove the version field, and shorten the two enclosing sequences by its five bytes.
         der.drain(at..at + 5);
         for length in [2, at - 2] {
             let old = u16::from_be_bytes([der[length], der[length + 1]]);

@@ -1,9 +1,8 @@
-//! Connecting by TLS: the shell, `status`, and servers to servers.
+//! Opens TLS connections. Used by the command-line tools, such as the shell and `status`, and by servers that
+//! connect to other ensemble members.
 //!
-//! # Invariants
-//!
-//! * The certificate of the other side is verified, and its name is that of the host that was asked
-//!   for, unless `hostnameVerification=false` says that the name does not matter.
+//! The server's certificate is always verified. Unless `hostnameVerification=false`, it must also be valid
+//! for the requested host. The `peers` module describes the exceptions for ensemble members.
 
 use std::io;
 use std::sync::Arc;
@@ -32,11 +31,12 @@ use crate::auth::sasl::Refusal;
 use crate::config::settings::TlsSide;
 use crate::limits::TLS_HANDSHAKE_MS;
 
-/// One connector.
+/// A TLS connector whose key and trust stores can be reloaded.
 pub struct ClientTls {
     side: TlsSide,
     role: Role,
     current: ArcSwap<ClientConfig>,
+    /// The state of the files at the last attempt to load them.
     looked: Mutex<Look>,
 }
 
@@ -47,12 +47,14 @@ impl std::fmt::Debug for ClientTls {
 }
 
 impl ClientTls {
-    /// A connector by the keys of a side, and what an operator should know.
+    /// Creates a connector from the settings in `side`. Also returns warnings for the operator.
     ///
     /// # Errors
     ///
-    /// The file or key at fault with its cure.
+    /// Returns an error if a setting is invalid or a file cannot be used.
     pub fn new(side: &TlsSide, role: &Role) -> Result<(ClientTls, Vec<String>), TlsError> {
+        // Record the state of the files before reading them, so that the next poll notices a change made
+        // while they are being read.
         let looked = Look::at(&files(side));
         let material = Material::load(side, role.prefix())?;
         let current = ArcSwap::from_pointee(configure(side, role, &material)?);
@@ -60,9 +62,10 @@ impl ClientTls {
         Ok((tls, material.notices))
     }
 
-    /// Looks at the files and reloads if one has changed. Blocks.
+    /// Reloads the files if any of them has changed since the last call. Performs blocking I/O.
     pub fn poll(&self) -> Polled {
         let look = Look::at(&files(&self.side));
+        // The new state is stored even if the reload fails, so that a broken file is reported only once.
         if std::mem::replace(&mut *self.looked.lock(), look.clone()) == look {
             return Polled::Unchanged;
         }
@@ -77,11 +80,12 @@ impl ClientTls {
         }
     }
 
-    /// Runs the handshake with `host`, which is the name or address that was configured for it.
+    /// Performs the client side of the handshake. `host` is the server's name or address as it was
+    /// configured.
     ///
     /// # Errors
     ///
-    /// Why the other side is refused, or refuses us.
+    /// Returns an error if the handshake fails or times out, including when either end rejects the other.
     pub async fn connect<S>(&self, stream: S, host: &str) -> Result<TlsStream<S>, Refusal>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -89,7 +93,7 @@ impl ClientTls {
         let name = server_name(host).ok_or_else(|| {
             Refusal::new(
                 Reason::TlsHost,
-                format!("{} is neither a DNS name nor an address", host.escape_debug()),
+                format!("{} is neither a DNS name nor an IP address", host.escape_debug()),
             )
         })?;
         let connector = TlsConnector::from(self.current.load_full());
@@ -106,20 +110,23 @@ fn configure(side: &TlsSide, role: &Role, material: &Material) -> Result<ClientC
     let prefix = role.prefix();
     if material.roots.is_empty() {
         let what = format!("{prefix}trustStore.location is not set");
-        return Err(TlsError::config(what, "name the file with the authority of the servers' certificates"));
+        return Err(TlsError::config(what, "set it to a file with the CA certificate that signed the servers' certificates"));
     }
     let builder = ClientConfig::builder_with_provider(Arc::clone(&material.engine.provider))
         .with_protocol_versions(&material.engine.versions)
-        .map_err(|e| TlsError::config(format!("{prefix}*: {e}"), "check protocols and cipher suites"))?;
+        .map_err(|e| TlsError::config(format!("{prefix}*: {e}"), "check the enabled protocols and cipher suites"))?;
     let verifier =
         Servers::new(Trust::new(material)?, side.hostname_verification, role.members(side, material)?);
+    // rustls marks every custom verifier as `dangerous`. This one performs full chain verification.
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
     let mut config = match material.own.clone() {
         Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
         None => builder.with_no_client_auth(),
     };
+    // FIPS requires the extended master secret extension for TLS 1.2.
     config.require_ems = FIPS;
-    // A tool connects seldom, and a full handshake shows a certificate that was renewed.
+    // These connections are rare, so resumption would save little. A full handshake also ensures that a
+    // renewed certificate is presented.
     config.resumption = Resumption::disabled();
     Ok(config)
 }

@@ -1,8 +1,7 @@
-//! Revocation lists out of files: PEM (one or several) or DER.
+//! Reads certificate revocation lists (CRLs). A file contains either one DER-encoded list or any number of
+//! PEM-encoded lists.
 //!
-//! # Invariants
-//!
-//! * Files and lists are bounded by [`TLS_CRL_BYTES`] and [`TLS_CRLS`].
+//! The size of each file is limited to [`TLS_CRL_BYTES`], and the total number of lists to [`TLS_CRLS`].
 
 use std::path::PathBuf;
 
@@ -13,11 +12,12 @@ use super::error::TlsError;
 use super::store::{pem, read_bounded};
 use crate::limits::{TLS_CRL_BYTES, TLS_CRLS};
 
-/// Reads the lists of all `files`.
+/// Reads the revocation lists from all of `files`.
 ///
 /// # Errors
 ///
-/// A file that cannot be read, is too large, or has no list in it.
+/// Returns an error if a file cannot be read, is too large or contains no list, or if there are too many
+/// lists.
 pub fn load(files: &[PathBuf]) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
     let mut lists = Vec::new();
     for file in files {
@@ -27,23 +27,25 @@ pub fn load(files: &[PathBuf]) -> Result<Vec<CertificateRevocationListDer<'stati
             if let Some(bad) = pem::no_text(&bytes) {
                 return Err(bad.at(file));
             }
-            let cure = "name files with -----BEGIN X509 CRL----- or DER";
+            let cure = "the file must be in DER format or contain a -----BEGIN X509 CRL----- section";
             return Err(TlsError::file(file, "has no revocation list", cure));
         }
         lists.extend(found);
         if lists.len() > TLS_CRLS {
-            return Err(TlsError::file(file, format!("is beyond {TLS_CRLS} revocation lists"), "name fewer"));
+            return Err(TlsError::file(file, format!("brings the total to more than {TLS_CRLS} revocation lists"), "configure fewer lists in crlPath"));
         }
     }
     Ok(lists)
 }
 
-/// The lists in some bytes; none where there is none, or a broken section.
+/// Extracts the revocation lists from the contents of a file. Returns an empty vector if there are none or if
+/// a PEM section is malformed.
 pub fn parse(bytes: &[u8]) -> Vec<CertificateRevocationListDer<'static>> {
     if bytes.first() == Some(&crate::types::der::SEQUENCE) {
         return vec![CertificateRevocationListDer::from(bytes.to_vec())];
     }
     let Ok(text) = pem::plain(bytes) else { return Vec::new() };
+    // Read one list more than the limit, so that the caller can detect that it was exceeded.
     let sections = CertificateRevocationListDer::pem_slice_iter(&text).take(TLS_CRLS + 1);
     sections.collect::<Result<_, _>>().unwrap_or_default()
 }

@@ -1,10 +1,12 @@
-//! The engine: rustls over AWS-LC with the protocols and cipher suites that a side allows.
+//! Configures the rustls crypto provider (AWS-LC) with the protocol versions and cipher suites that the
+//! settings allow.
 //!
 //! # Invariants
 //!
-//! * Only what is listed is offered; when nothing of it is in the engine, the start is refused.
-//! * A TLS 1.3 suite does not make TLS 1.2 possible, nor the other way round: versions without any
-//!   suite are left out.
+//! * If versions or suites are configured, no others are offered. If none of them is supported, startup fails
+//!   instead of falling back to the defaults.
+//! * A protocol version is enabled only if at least one of its cipher suites is. TLS 1.2 and TLS 1.3 have no
+//!   suites in common.
 
 use std::sync::Arc;
 
@@ -16,26 +18,29 @@ use super::fips::FIPS;
 use crate::config::settings::TlsSide;
 use crate::config::tls_names;
 
-/// The provider and the versions of one side.
+/// The crypto provider and protocol versions for one group of TLS settings.
 #[derive(Debug, Clone)]
 pub struct Engine {
-    /// Algorithms.
+    /// The provider, restricted to the configured cipher suites.
     pub provider: Arc<CryptoProvider>,
-    /// Protocol versions.
+    /// The enabled protocol versions.
     pub versions: Vec<&'static SupportedProtocolVersion>,
 }
 
 impl Engine {
-    /// The engine of a side; `prefix` is that of its keys (`ssl.`), for messages.
+    /// Builds the engine for `side`. `prefix` is the common prefix of its settings, such as `ssl.`, and is
+    /// used in error messages.
     ///
     /// # Errors
     ///
-    /// Nothing that is listed is in the engine.
+    /// Returns an error if no supported combination of version and suite remains, or if the FIPS build would
+    /// use an uncertified algorithm.
     pub fn of(side: &TlsSide, prefix: &str) -> Result<Engine, TlsError> {
         let mut provider = aws_lc_rs::default_provider();
         let asked: Vec<&str> = side.ciphersuites.iter().map(|s| s.trim()).filter(|s| !s.is_empty()).collect();
         if !asked.is_empty() {
-            // In the order of the list: it is the server's preference.
+            // Keep the configured order, because it is the server's order of preference. Suites that rustls
+            // does not implement are skipped.
             let known = std::mem::take(&mut provider.cipher_suites);
             let of_name = |name: &&str| known.iter().find(|suite| java_name(suite) == **name).copied();
             provider.cipher_suites = asked.iter().filter_map(of_name).collect();
@@ -43,9 +48,9 @@ impl Engine {
         let names = tls_names::versions(side.protocol.as_deref(), &side.enabled_protocols);
         if names.is_empty() {
             let what = format!(
-                "{prefix}enabledProtocols and {prefix}protocol leave no TLS version that is spoken here"
+                "{prefix}enabledProtocols and {prefix}protocol do not allow any supported TLS version"
             );
-            return Err(TlsError::config(what, "list TLSv1.3, TLSv1.2 or both, or drop the keys"));
+            return Err(TlsError::config(what, "list TLSv1.3, TLSv1.2 or both, or remove these settings"));
         }
         let has_suite = |v: &&SupportedProtocolVersion| {
             provider.cipher_suites.iter().any(|s| s.version().version == v.version)
@@ -53,18 +58,19 @@ impl Engine {
         let versions: Vec<_> = names.into_iter().map(version).filter(has_suite).collect();
         if versions.is_empty() {
             let what = format!("{prefix}ciphersuites has no suite that the enabled TLS versions can use");
-            let cure = "list suites with AES GCM or ChaCha20 (TLS_AES_*, TLS_ECDHE_*), or drop the key";
+            let cure = "list AES-GCM or ChaCha20 suites (TLS_AES_*, TLS_ECDHE_*), or remove the setting";
             return Err(TlsError::config(what, cure));
         }
         if FIPS && !provider.fips() {
             let what =
-                format!("{prefix}ciphersuites: not all of it is certified, and this is the FIPS build");
-            return Err(TlsError::config(what, "list suites with AES GCM, or drop the key"));
+                format!("{prefix}ciphersuites includes a suite that is not FIPS-certified, and this is the \
+                     FIPS build");
+            return Err(TlsError::config(what, "list only AES-GCM suites, or remove the setting"));
         }
         Ok(Engine { provider: Arc::new(provider), versions })
     }
 
-    /// Is everything in this engine certified by FIPS 140-3?
+    /// Returns whether all algorithms in this engine are certified under FIPS 140-3.
     pub fn is_fips(&self) -> bool {
         self.provider.fips()
     }
@@ -74,7 +80,8 @@ fn version(name: &str) -> &'static SupportedProtocolVersion {
     if name == "TLSv1.3" { &rustls::version::TLS13 } else { &rustls::version::TLS12 }
 }
 
-/// The name of a suite in Java, which is IANA's; rustls writes `TLS13_AES...`.
+/// Returns the suite's name as Java and IANA spell it. rustls uses the prefix `TLS13_` instead of `TLS_` for
+/// TLS 1.3 suites.
 fn java_name(suite: &SupportedCipherSuite) -> String {
     let name = suite.suite().as_str().unwrap_or_default();
     name.strip_prefix("TLS13_").map_or_else(|| name.to_owned(), |rest| format!("TLS_{rest}"))

@@ -1,8 +1,7 @@
-//! Why TLS cannot be set up: the file or key at fault, the cause, the cure.
+//! The error that is returned when TLS cannot be set up. It names the file or setting at fault, the problem
+//! and the remedy.
 //!
-//! # Invariants
-//!
-//! * Nothing here carries a password or a part of a key.
+//! These errors are logged, so they must never contain a password or any part of a private key.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -10,21 +9,22 @@ use std::path::{Path, PathBuf};
 /// TLS cannot be set up as configured.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsError {
-    /// The file at fault, or the configuration.
+    /// The file that caused the error, or `None` if a setting did.
     pub file: Option<PathBuf>,
-    /// What is the matter.
+    /// A description of the problem. If there is a file, the text follows its path, as in "has no private
+    /// key".
     pub what: String,
-    /// What to do about it.
+    /// What the operator should do about it.
     pub cure: String,
 }
 
 impl TlsError {
-    /// The configuration is at fault.
+    /// Creates an error caused by a setting.
     pub fn config(what: impl Into<String>, cure: impl Into<String>) -> TlsError {
         TlsError { file: None, what: what.into(), cure: cure.into() }
     }
 
-    /// A file is at fault.
+    /// Creates an error caused by a file.
     pub fn file(file: &Path, what: impl Into<String>, cure: impl Into<String>) -> TlsError {
         TlsError { file: Some(file.to_owned()), what: what.into(), cure: cure.into() }
     }

@@ -1,13 +1,12 @@
-//! The FIPS build (`--features fips`): TLS by the FIPS module of AWS-LC, and what is refused there.
+//! Constants for the FIPS build (`--features fips`), which uses the FIPS module of AWS-LC for TLS.
 //!
-//! # Invariants
-//!
-//! * The build says at its start what it refuses; nothing is refused silently.
+//! That build rejects some algorithms and store formats. The server logs [`NOTE`] at startup so that
+//! operators know which.
 
-/// Is this the FIPS build?
+/// Whether this is the FIPS build.
 pub const FIPS: bool = cfg!(feature = "fips");
 
-/// What the FIPS build says at its start.
-pub const NOTE: &str = "FIPS build: TLS uses the FIPS module of AWS-LC. Refused are ChaCha20-Poly1305, X25519, TLS 1.2 without \
-     extended master secret, JKS stores (protected by SHA-1), and PKCS#12 stores with RC2 or Triple DES; \
-     DIGEST-MD5 logins are refused, too";
+/// The message that the FIPS build logs at startup. It must list everything that the build rejects.
+pub const NOTE: &str = "FIPS build: TLS uses the FIPS module of AWS-LC. This build rejects ChaCha20-Poly1305, X25519, TLS \
+     1.2 without extended master secret, JKS stores (which are protected by SHA-1), PKCS#12 stores \
+     encrypted with RC2 or Triple DES, and DIGEST-MD5 authentication";

@@ -1,12 +1,14 @@
-//! Which host a certificate is for: its alternative names, judged by rustls-webpki, or its common name.
+//! Host name verification: checks whether a certificate is valid for a DNS name or an IP address.
 //!
-//! ZooKeeper's own guide makes certificates with a common name alone, and so do many sites.
+//! rustls-webpki matches only subject alternative names. This module adds a fallback to the common name,
+//! because ZooKeeper's administrator's guide creates certificates that have nothing else, and so do many
+//! sites.
 //!
 //! # Invariants
 //!
-//! * Names come from the configuration and addresses from the socket. No resolver is asked, neither
-//!   forward nor reverse: what somebody else's DNS says decides nothing.
-//! * A common name counts only where no alternative name is a DNS name or an address, as in Java.
+//! * Expected names come from the configuration, and the peer's address comes from the socket. There are no
+//!   forward or reverse DNS lookups, so DNS cannot influence the result.
+//! * As in Java, the common name is used only if no alternative name is a DNS name or an IP address.
 
 use std::net::IpAddr;
 
@@ -19,46 +21,49 @@ use super::trust::Trust;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
 
-/// What the certificate of a connecting peer must be for.
+/// The hosts for which the certificate of a connecting peer must be valid.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Hosts {
-    /// Anything.
+    /// The host is not checked.
     #[default]
     Any,
-    /// One of these names and addresses or, for `own_address`, the address the peer connects from.
+    /// The certificate must be valid for at least one of the hosts described here.
     Listed {
-        /// Names and addresses.
+        /// The allowed DNS names and IP addresses.
         names: Vec<ServerName<'static>>,
-        /// The peer's own address will do.
+        /// Whether a certificate for the address that the peer connects from is also accepted.
         own_address: bool,
     },
 }
 
 impl Hosts {
-    /// Is this chain, which was verified, for a host that may connect from `from`?
+    /// Checks that the first certificate in `chain` is valid for an allowed host. The chain must already have
+    /// been verified. `from` is the peer's address.
     ///
     /// # Errors
     ///
-    /// [`Reason::TlsHost`] if not.
+    /// Returns a refusal with [`Reason::TlsHost`] if no allowed host matches.
     pub fn check(&self, chain: &[CertificateDer<'_>], from: IpAddr, trust: &Trust) -> Result<(), Refusal> {
         let (Hosts::Listed { names, own_address }, [own, issuers @ ..]) = (self, chain) else {
             return Ok(());
         };
+        // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses, but certificates contain the
+        // plain IPv4 address.
         let address = own_address.then(|| ServerName::IpAddress(from.to_canonical().into()));
         if address.iter().chain(names).any(|name| trust.is_for(own, issuers, name)) {
             return Ok(());
         }
         let listed = names.len();
         let wanted = match (own_address, listed) {
-            (true, 0) => format!("the address {from} it connects from"),
-            (true, _) => format!("the address {from} or one of the {listed} allowed names"),
-            (false, _) => format!("one of the {listed} allowed names"),
+            (true, 0) => format!("the peer's address {from}"),
+            (true, _) => format!("the peer's address {from} or any of the {listed} allowed names"),
+            (false, _) => format!("any of the {listed} allowed names"),
         };
         Err(Refusal::new(Reason::TlsHost, format!("the certificate is for {}, not for {wanted}", shown(own))))
     }
 }
 
-/// The hosts of a certificate for a message.
+/// Formats the hosts of a certificate as a comma-separated list, for use in messages.
 pub fn shown(certificate: &CertificateDer<'_>) -> String {
     let hosts = Certificate::read(certificate).and_then(|certificate| certificate.hosts());
     match hosts {
@@ -67,29 +72,30 @@ pub fn shown(certificate: &CertificateDer<'_>) -> String {
     }
 }
 
-/// Names and addresses as rustls takes them; `key` is named where one is neither.
+/// Parses a list of DNS names and IP addresses. `key` is the setting that the error message refers to.
 ///
 /// # Errors
 ///
-/// The name that is neither.
+/// Returns an error for the first entry that is neither a DNS name nor an IP address.
 pub fn listed(names: &[String], key: &str) -> Result<Vec<ServerName<'static>>, TlsError> {
     let name = |text: &String| {
         server_name(text).ok_or_else(|| {
-            let what = format!("{key}: {} is neither a DNS name nor an address", text.escape_debug());
-            TlsError::config(what, "list names and addresses with commas between")
+            let what = format!("{key}: {} is neither a DNS name nor an IP address", text.escape_debug());
+            TlsError::config(what, "use a comma-separated list of DNS names and IP addresses")
         })
     };
     names.iter().map(name).collect()
 }
 
-/// A DNS name or an address as rustls takes it; brackets around IPv6 are taken off.
+/// Parses a DNS name or an IP address. An IPv6 address may be enclosed in brackets.
 pub fn server_name(host: &str) -> Option<ServerName<'static>> {
     let host = host.trim();
     let bare = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
     ServerName::try_from(bare.to_owned()).ok()
 }
 
-/// Is the certificate for this host? Its common name is looked at with `common_name` alone.
+/// Returns whether the certificate is valid for `host`. The fallback to the common name is used only if
+/// `common_name` is true.
 pub fn is_for(certificate: &CertificateDer<'_>, host: &ServerName<'_>, common_name: bool) -> bool {
     let read = readable(certificate);
     let Ok(parsed) = webpki::EndEntityCert::try_from(&read) else { return false };
@@ -98,16 +104,18 @@ pub fn is_for(certificate: &CertificateDer<'_>, host: &ServerName<'_>, common_na
     }
     let Ok(certificate) = Certificate::read(certificate) else { return false };
     let Some(name) = certificate.common_name().filter(|_| common_name) else { return false };
-    // Alternative names that are hosts stand in its place.
+    // `hosts` returns the common name only if there are no DNS or IP alternative names, which take precedence
+    // over it.
     certificate.hosts().is_ok_and(|hosts| hosts == [name]) && matches(name, host)
 }
 
-/// Is this common name the host? A star stands for its first label.
+/// Returns whether the common name `name` matches `host`. A leading `*.` matches exactly one label, and must
+/// be followed by at least two more.
 fn matches(name: &str, host: &ServerName<'_>) -> bool {
     let host = host.to_str();
     let host = host.strip_suffix('.').unwrap_or(&host);
     match name.strip_prefix("*.") {
-        // An address has no labels.
+        // A wildcard never matches an IP address.
         Some(domain) if domain.contains('.') && host.parse::<IpAddr>().is_err() => {
             host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain))
         }
@@ -125,7 +133,7 @@ mod tests {
     use crate::config::Settings;
     use crate::tls::material::Material;
 
-    /// A certificate for these alternative names with this common name.
+    /// Creates a self-signed certificate with the given alternative names and common name.
     fn certificate(names: &[&str], common_name: &str) -> CertificateDer<'static> {
         let names: Vec<String> = names.iter().map(|n| (*n).to_owned()).collect();
         let mut params = rcgen::CertificateParams::new(names).unwrap();
@@ -133,7 +141,7 @@ mod tests {
         params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().der().clone()
     }
 
-    /// A side that trusts one certificate.
+    /// Creates a `Trust` with a single trusted certificate.
     fn trust() -> std::sync::Arc<Trust> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ca.pem");
@@ -192,7 +200,7 @@ mod tests {
         }
         assert!(
             !fits(&["zk2.example"], "zk1.example", "zk1.example"),
-            "alternative names stand in its place"
+            "alternative names take precedence over the common name"
         );
         let shown = certificate(&[], "zk1.example");
         assert!(!is_for(&shown, &server_name("zk1.example").unwrap(), false));

@@ -1,9 +1,7 @@
-//! Everything that one side of TLS is made of, read from its files.
+//! Loads the private key, trusted certificates and revocation lists that one group of TLS settings refers to.
 //!
-//! # Invariants
-//!
-//! * What was loaded fits together: the key belongs to its certificate, trust is there where peers
-//!   are to be verified. Half of it is never put to use.
+//! Loading succeeds or fails as a whole, so a partially loaded configuration is never used. It fails if the
+//! key does not match its certificate, or if a configured trust store contains no usable certificate.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,30 +20,31 @@ use super::store::{self, KeyEntry};
 use super::weak;
 use crate::config::settings::{Store, TlsSide};
 
-/// Keys, trust and revocation lists of one side.
+/// The key, trusted certificates and revocation lists for one group of TLS settings.
 pub struct Material {
-    /// Algorithms and versions.
+    /// The enabled cipher suites and protocol versions.
     pub engine: Engine,
-    /// The own key with its certificates, if a key store is configured.
+    /// The local private key and its certificate chain, if a key store is configured.
     pub own: Option<Arc<CertifiedKey>>,
-    /// Trusted authorities.
+    /// The trusted certificates, as trust anchors for chain verification.
     pub roots: Arc<RootCertStore>,
-    /// DER of all trusted certificates.
+    /// The DER encoding of every certificate in the trust store.
     pub trusted: Arc<Vec<Vec<u8>>>,
-    /// Revocation lists.
+    /// The certificate revocation lists.
     pub crls: Vec<CertificateRevocationListDer<'static>>,
-    /// Last second of the own certificate's validity, Unix time.
+    /// The expiry time of the local certificate, in seconds since the Unix epoch.
     pub own_not_after: Option<i64>,
-    /// What an operator should know, one line each.
+    /// Warnings for the operator, one line each.
     pub notices: Vec<String>,
 }
 
 impl Material {
-    /// Reads what the keys of a side name; `prefix` is theirs (`ssl.`).
+    /// Reads the files that `side` refers to. `prefix` is the common prefix of its settings, such as `ssl.`,
+    /// and is used in error messages.
     ///
     /// # Errors
     ///
-    /// The file or key at fault with its cure.
+    /// Returns an error if a setting is invalid or a file cannot be used.
     pub fn load(side: &TlsSide, prefix: &str) -> Result<Material, TlsError> {
         refuse(side, prefix)?;
         let mut notices = Vec::new();
@@ -55,14 +54,16 @@ impl Material {
             let entries = store::load(&side.key_store, file)?;
             if entries.keys.len() > 1 {
                 let count = entries.keys.len();
-                notices.push(format!("{}: {count} keys, the first of them is used", file.display()));
+                notices.push(format!("{}: the key store contains {count} private keys; only the first is used", file.display()));
             }
-            let no_key = || TlsError::file(file, "has no private key", "name a key store, not a trust store");
+            let no_key = || TlsError::file(file, "has no private key", "set keyStore.location to a key store, not a trust store");
             let entry = entries.keys.into_iter().next().ok_or_else(no_key)?;
             own_not_after = entry.chain.first().and_then(|der| Some(Certificate::read(der).ok()?.not_after));
+            // A weak signature on the local chain is only a warning, because it is the peer that decides
+            // whether to accept it.
             let chain = entry.chain.iter().filter_map(|der| Certificate::read(der).ok());
             notices.extend(chain.filter_map(|certificate| weak::signature(&certificate)).map(|weak| {
-                format!("{}: {weak}, which proves nothing: have it issued again with SHA-256", file.display())
+                format!("{}: {weak}, which is insecure; have it reissued with SHA-256", file.display())
             }));
             own = Some(certified(&entry, file)?);
         }
@@ -79,90 +80,100 @@ impl Material {
         })
     }
 
-    /// Are certificates checked against revocation lists?
+    /// Returns whether certificates are checked against revocation lists.
     pub fn checks_revocation(&self) -> bool {
         !self.crls.is_empty()
     }
 }
 
-/// What cannot be done is said instead of being left out.
+/// Rejects revocation settings that cannot be honoured. Ignoring them would silently disable a check that the
+/// operator asked for.
 fn refuse(side: &TlsSide, prefix: &str) -> Result<(), TlsError> {
     if side.ocsp {
-        let what = format!("{prefix}ocsp=true: certificate status is not asked over the network here");
-        let cure = format!("drop it and name revocation lists with {prefix}crlPath");
+        let what = format!("{prefix}ocsp=true, but OCSP is not supported");
+        let cure = format!("remove the setting and list revocation list files in {prefix}crlPath instead");
         return Err(TlsError::config(what, cure));
     }
     if side.crl && side.crl_path.is_empty() {
-        let what = format!("{prefix}crl=true, but revocation lists are read from files and none is named");
-        return Err(TlsError::config(what, format!("name them with {prefix}crlPath, or drop {prefix}crl")));
+        let what = format!("{prefix}crl=true, but no revocation list file is configured, and lists are not downloaded");
+        return Err(TlsError::config(what, format!("list the files in {prefix}crlPath, or remove {prefix}crl")));
     }
     Ok(())
 }
 
+/// Converts a key store entry into a rustls key, after checking that the key is usable and matches its
+/// certificate. `file` is used in error messages.
 fn certified(entry: &KeyEntry, file: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
     let bad = |what: String| {
         TlsError::file(file, what, "use an RSA key of 2048 bits or more, an EC key (P-256, P-384) or Ed25519")
     };
     let own = entry.chain.first().and_then(|der| Certificate::read(der).ok());
     if let Some(short) = own.as_ref().and_then(weak::key) {
-        // The cryptography behind TLS takes it for no key at all.
+        // The crypto library would reject a short key without saying why, so check for it first.
         return Err(TlsError::file(
             file,
-            format!("{short}, which is too short: TLS takes 2048 bits or more"),
-            "make a new key (openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:3072) and have it certified",
+            format!("{short}, which is too short (at least 2048 bits are required)"),
+            "generate a new key (openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:3072) and \
+             obtain a certificate for it",
         ));
     }
     let der = PrivateKeyDer::try_from(entry.key.as_slice())
-        .map_err(|e| bad(format!("has an unknown kind of key: {e}")))?;
+        .map_err(|e| bad(format!("has a private key of an unknown type: {e}")))?;
     let key = any_supported_type(&der).map_err(|e| bad(format!("has a key that cannot be used: {e}")))?;
     if let Some(old) = own.filter(|own| own.version < 3) {
         let what =
-            format!("has a certificate of X.509 version {}, and TLS here takes version 3 alone", old.version);
+            format!("has an X.509 version {} certificate, but only version 3 is supported", old.version);
         return Err(TlsError::file(
             file,
             what,
-            "issue it again (openssl x509 -req makes version 3 with -extfile)",
+            "reissue the certificate (openssl x509 -req creates version 3 if -extfile is given)",
         ));
     }
     let chain: Vec<CertificateDer<'static>> =
         entry.chain.iter().map(|der| CertificateDer::from(der.clone())).collect();
+    // `keys_match` parses the certificate with rustls-webpki, which rejects critical policy extensions.
+    // Compare the key with a copy in which they are not critical, but present the original chain to peers.
     let read = chain.first().map(|own| readable(own).into_owned());
     match CertifiedKey::new(read.into_iter().collect(), Arc::clone(&key)).keys_match() {
+        // `Unknown` means that the keys could not be compared, not that they differ.
         Ok(()) | Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::Unknown)) => {
             Ok(Arc::new(CertifiedKey::new(chain, key)))
         }
         Err(_) => Err(TlsError::file(
             file,
-            "has a certificate that does not belong to its key",
-            "put the certificate of this key first",
+            "has a certificate that does not match its private key",
+            "put the certificate for this key first in the file",
         )),
     }
 }
 
+/// Loads the trust store, and returns its certificates both as trust anchors and as DER. Both are empty if no
+/// trust store is configured. Warnings are appended to `notices`.
 fn trust(store: &Store, notices: &mut Vec<String>) -> Result<(RootCertStore, Vec<Vec<u8>>), TlsError> {
     let mut roots = RootCertStore::empty();
     let Some(file) = &store.location else { return Ok((roots, Vec::new())) };
     let trusted = store::load(store, file)?.trusted;
     for der in &trusted {
         if let Some(weak) = Certificate::read(der).ok().and_then(|certificate| weak::key(&certificate)) {
-            let cure = "what it signed is refused; issue that by an authority with 2048 bits or an EC key";
+            let cure = "certificates signed with this key are rejected; reissue them from a CA with an EC key \
+                 or an RSA key of at least 2048 bits";
             notices.push(format!("{}: {weak}: {cure}", file.display()));
         }
         if let Err(e) = roots.add(CertificateDer::from(der.clone())) {
             notices.push(format!(
-                "{}: a certificate is left out, it cannot be an authority: {e}",
+                "{}: ignoring a certificate that cannot be used as a CA: {e}",
                 file.display()
             ));
         }
     }
     if roots.is_empty() {
-        let cure = "put the certificates of the authorities in it (keytool -importcert, or PEM)";
+        let cure = "add the CA certificates to it (with keytool -importcert, or as PEM)";
         return Err(TlsError::file(file, "has no trusted certificate", cure));
     }
     Ok((roots, trusted))
 }
 
-/// The files that a side is read from.
+/// Returns the paths of all files that `side` refers to: stores, password files and revocation lists.
 pub fn files(side: &TlsSide) -> Vec<PathBuf> {
     let of_store = |s: &Store| [s.location.clone(), s.password_path.clone()];
     let stores = of_store(&side.key_store).into_iter().chain(of_store(&side.trust_store)).flatten();

@@ -1,9 +1,9 @@
-//! Will the members of an ensemble take each other's certificates? Told before the first connection.
+//! Predicts whether the members of an ensemble will accept each other's certificates, so that the operator is
+//! warned before the first connection fails.
 //!
-//! # Invariants
-//!
-//! * Certificates are judged by the functions that judge them in a handshake.
-//! * Only files of this server are looked at, so that a doubt is a warning and never ends a start.
+//! Certificates are checked with the same functions as in a handshake. Only this server's files are
+//! available, and the other members may be configured differently, so a finding is a warning and never
+//! prevents startup.
 
 use std::time::Duration;
 
@@ -19,11 +19,12 @@ use crate::config::quorum::Ensemble;
 use crate::config::settings::TlsSide;
 use crate::os::clock;
 
-/// What keeps members from each other, one line each with its cure. `me` is this server's number.
+/// Returns warnings about certificates that ensemble members are likely to reject, one line each. `me` is
+/// this server's ID.
 ///
 /// # Errors
 ///
-/// The file or key at fault with its cure.
+/// Returns an error if a setting is invalid or a file cannot be used.
 pub fn doubts(ensemble: &Ensemble, me: Option<u64>, side: &TlsSide) -> Result<Vec<String>, TlsError> {
     let material = Material::load(side, "ssl.quorum.")?;
     let Some(own) = material.own.as_ref().filter(|_| !material.roots.is_empty()) else {
@@ -33,7 +34,8 @@ pub fn doubts(ensemble: &Ensemble, me: Option<u64>, side: &TlsSide) -> Result<Ve
     let file = side.key_store.location.as_ref().map_or_else(String::new, |file| file.display().to_string());
     if let Some(why) = untrusted(&own.cert, &trust) {
         return Ok(vec![format!(
-            "{file}: {why}: members with this server's trust store refuse its certificate, and no quorum forms"
+            "{file}: {why}: members that use the same trust store will reject this server's \
+             certificate, so no quorum can form"
         )]);
     }
     if !side.hostname_verification {
@@ -44,10 +46,12 @@ pub fn doubts(ensemble: &Ensemble, me: Option<u64>, side: &TlsSide) -> Result<Ve
     Ok(members.misnamed(&own.cert, &material).into_iter().collect())
 }
 
-/// Why a member with the same files would refuse this chain.
+/// Returns the reason why a member with the same trust store would reject `chain`, or `None` if it would
+/// accept it.
 fn untrusted(chain: &[CertificateDer<'_>], trust: &Trust) -> Option<String> {
     let [own, issuers @ ..] = chain else { return None };
     let now = UnixTime::since_unix_epoch(Duration::from_millis(clock::wall_ms().unsigned_abs()));
+    // A member both accepts and opens connections, so its certificate must be valid for both purposes.
     let mut verdicts = [Purpose::SERVER, Purpose::CLIENT]
         .into_iter()
         .map(|purpose| trust.verify(own, issuers, now, purpose));
@@ -57,7 +61,7 @@ fn untrusted(chain: &[CertificateDer<'_>], trust: &Trust) -> Option<String> {
     })
 }
 
-/// The `server.N` lines, and what else a member's certificate may be for.
+/// Checks certificates against the hosts of the `server.N` lines and `ssl.quorum.allowedNames`.
 struct Lines<'a> {
     ensemble: &'a Ensemble,
     me: Option<u64>,
@@ -66,41 +70,48 @@ struct Lines<'a> {
 }
 
 impl Lines<'_> {
-    /// Certificates that are for no host which the lines have, with the one line that lets them in.
+    /// Returns a warning if the certificate of this server or of another member matches no expected host.
+    /// Where possible, the warning ends with an `ssl.quorum.allowedNames` line that would fix the problem.
     fn misnamed(&self, own: &[CertificateDer<'_>], material: &Material) -> Option<String> {
         let [shown_own, issuers @ ..] = own else { return None };
         let only_ours = material.trusted.iter().all(|der| der.as_slice() == shown_own.as_ref());
         if only_ours {
-            return None; // all members share it
+            return None; // All members share this certificate, so its host names are not checked.
         }
         let own_fits = self.fits(shown_own, issuers, self.me);
         let others = self.others(shown_own, material);
         let mut wrong: Vec<&CertificateDer<'_>> = Some(shown_own).filter(|_| !own_fits).into_iter().collect();
         wrong.extend(others.iter().filter(|der| !self.fits(der, &[], None)));
         let first = wrong.first()?;
-        let host = self.hosts(self.me).next().filter(|_| !own_fits).unwrap_or("a host of the server.N lines");
+        let host = self.hosts(self.me).next().filter(|_| !own_fits).unwrap_or("any host in the server.N lines");
         let names: Vec<String> = wrong.iter().flat_map(|der| names(der)).collect();
         let what = format!(
-            "ssl.quorum: the certificate of {} is for {}, not for {host}: members that do not share its key refuse it",
+            "ssl.quorum: the certificate of {} is for {}, not for {host}, so members that do not share \
+             its key will reject it",
             Certificate::read(first)
                 .map_or_else(|_| "a member".to_owned(), |certificate| certificate.title()),
             shown(first),
         );
         if names.is_empty() {
-            return Some(format!("{what}; issue it again with the subject alternative name {host}"));
+            return Some(format!("{what}; reissue it with a subject alternative name for {host}"));
         }
+        // The suggested line replaces the current setting, so it must keep the names that are already
+        // allowed.
         let mut listed: Vec<String> = Vec::new();
         for name in self.allowed.iter().map(|name| name.to_str().into_owned()).chain(names) {
             if !listed.contains(&name) {
                 listed.push(name);
             }
         }
-        let unseen = if others.is_empty() { ", with the names of the others' certificates" } else { "" };
-        Some(format!("{what}; write on every server{unseen}: ssl.quorum.allowedNames={}", listed.join(",")))
+        let unseen = if others.is_empty() { ", and add the names in the other members' certificates" } else { "" };
+        Some(format!("{what}; set this on every server{unseen}: ssl.quorum.allowedNames={}", listed.join(",")))
     }
 
-    /// The certificates of the other members, where the trust store has one for each member and nothing else, as in
-    /// ZooKeeper's guide. Where it has more, some may be clients', and nobody is told to list those.
+    /// Returns the other members' certificates if the trust store contains exactly one non-CA certificate per
+    /// member, as in ZooKeeper's administrator's guide.
+    ///
+    /// Otherwise returns nothing. A larger trust store may contain client certificates, and the warning must
+    /// not suggest allowing those as members.
     fn others<'a>(&self, own: &CertificateDer<'_>, material: &'a Material) -> Vec<CertificateDer<'a>> {
         let is_single =
             |der: &Vec<u8>| Certificate::read(der).is_ok_and(|certificate| !certificate.is_authority());
@@ -111,7 +122,8 @@ impl Lines<'_> {
         trusted.filter(|der| der != own).collect()
     }
 
-    /// Is it for every address of this member, of any one without a number, or for an allowed name?
+    /// Returns whether the certificate is valid for an allowed name or for all addresses of `member`. If
+    /// `member` is `None`, one address of any member is enough.
     fn fits(&self, der: &CertificateDer<'_>, issuers: &[CertificateDer<'_>], member: Option<u64>) -> bool {
         let is_for = |name: &ServerName<'_>| self.trust.is_for(der, issuers, name);
         let mut hosts = self.hosts(member).filter_map(server_name);
@@ -122,14 +134,15 @@ impl Lines<'_> {
         by_host || self.allowed.iter().any(is_for)
     }
 
-    /// Hosts of one member, or of all.
+    /// Returns the hosts of `member`, or of all members if it is `None`.
     fn hosts(&self, member: Option<u64>) -> impl Iterator<Item = &str> {
         let members = self.ensemble.members.iter().filter(move |(id, _)| member.is_none_or(|m| m == **id));
         members.flat_map(|(_, member)| member.addresses.iter().map(|address| address.host.as_str()))
     }
 }
 
-/// Names of a certificate that can be listed.
+/// Returns the first host in the certificate that would be valid in `ssl.quorum.allowedNames`. The result has
+/// at most one element.
 fn names(der: &CertificateDer<'_>) -> Vec<String> {
     let hosts = Certificate::read(der).and_then(|certificate| certificate.hosts()).unwrap_or_default();
     hosts.into_iter().filter(|host| server_name(host).is_some()).take(1).collect()
@@ -144,7 +157,8 @@ mod tests {
         BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     };
 
-    /// Warnings of server 1 of three, whose certificate says this; the others have such of their own.
+    /// Returns the warnings for server 1 of a three-member ensemble. `host` is the host in its `server.N`
+    /// line, `change` customizes its CA-signed certificate, and `allowed` is `ssl.quorum.allowedNames`.
     fn told(host: &str, change: impl Fn(&mut CertificateParams), allowed: &[&str]) -> Vec<String> {
         let dir = tempfile::tempdir().unwrap();
         let mut authority = CertificateParams::new(Vec::new()).unwrap();

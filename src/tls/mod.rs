@@ -1,26 +1,36 @@
-//! TLS: key stores, acceptors, connectors, identities, revocation, hot reload.
+//! TLS for the client, quorum and HTTP ports, built on rustls.
 //!
-//! | module | |
+//! ZooKeeper has one group of TLS settings for each use, such as `ssl.*` for clients and `ssl.quorum.*` for
+//! connections between servers. Such a group is called a *side* here. [`ServerTls`] accepts connections with
+//! the settings of one side, and [`ClientTls`] opens them. Both reload their key stores, trust stores and
+//! revocation lists when the files change.
+//!
+//! | module | purpose |
 //! |---|---|
-//! | [`store`] | key and trust stores: PEM, PKCS#12, JKS |
-//! | [`material`] | everything one side is made of |
-//! | [`engine`] | protocols and cipher suites by their Java names |
-//! | [`trust`], [`hosts`], [`peers`] | whom we trust, for which hosts, and the verifiers of handshakes |
-//! | [`policies`], [`weak`] | certificates with critical policies, and those that prove nothing |
-//! | [`server`], [`client`] | accepting and connecting |
-//! | [`quorum`], [`members`] | both between servers; whether their certificates fit the `server.N` lines |
-//! | [`unify`] | ports that take TLS and plain connections |
-//! | [`certificate`], [`name`], [`der`] | what stands in certificates; names as Java prints them |
-//! | [`crl`], [`watch`] | revocation lists; files that changed |
-//! | [`fips`] | what the FIPS build refuses |
-//! | [`refusal`], [`error`] | why a peer is refused; why TLS cannot be set up |
+//! | [`server`], [`client`] | accept and open TLS connections |
+//! | [`quorum`] | combines the two for connections between ensemble members |
+//! | [`members`] | warns if the members' certificates do not match the `server.N` lines |
+//! | [`unify`] | detects TLS on ports that also accept plaintext |
+//! | [`material`] | loads the key, trusted certificates and revocation lists of one side |
+//! | [`store`], [`crl`] | read PEM, PKCS#12 and JKS stores, and revocation lists |
+//! | [`watch`] | detects changes to those files |
+//! | [`engine`] | selects protocol versions and cipher suites by their Java names |
+//! | [`trust`], [`hosts`] | verify certificate chains and host names |
+//! | [`peers`] | provides the certificate verifiers that rustls calls |
+//! | [`policies`] | handles certificates with critical policy extensions |
+//! | [`weak`] | identifies weak signatures and short keys |
+//! | [`certificate`], [`name`] | parse certificates, and format subjects as Java does |
+//! | [`fips`] | describes the restrictions of the FIPS build |
+//! | [`refusal`], [`error`] | describe failed handshakes and configuration errors |
 //!
 //! # Invariants
 //!
-//! * A connection has an identity before its first byte reaches anybody, or it is not there.
-//! * Every file is bounded before it is read, every handshake in time and number.
-//! * A new file that is unusable never takes away what works.
-//! * No decision depends on a resolver.
+//! * The peer's certificate is verified, and its identity determined, before any application data from the
+//!   connection is processed.
+//! * Every file has a size limit. Every handshake has a timeout, and the number of concurrent incoming
+//!   handshakes is limited.
+//! * If a reload fails, the previous keys and certificates remain in use.
+//! * No decision depends on a DNS lookup.
 
 pub mod certificate;
 pub mod client;

@@ -1,11 +1,11 @@
-//! X.500 names in the form of Java's `X500Principal.getName()`: RFC 2253, the id of scheme `x509`.
+//! Formats X.500 names as Java's `X500Principal.getName()` does (RFC 2253). The result is a client's ID in
+//! the `x509` ACL scheme.
 //!
 //! # Invariants
 //!
-//! * For every name that is taken the text is Java's to the byte: ACLs store it.
-//! * Different names have different texts. Names for which that does not hold (text that is
-//!   no UTF-8 or has a NUL, where Java's form loses what it was) are refused as ambiguous, and so
-//!   is the empty name.
+//! * For every accepted name, the output is byte for byte the same as Java's, because it is stored in ACLs.
+//! * Different names produce different output. Java's format loses information if a value is not valid UTF-8
+//!   or contains a NUL, so such names are rejected as ambiguous. The empty name is also rejected.
 
 use std::fmt;
 use std::fmt::Write as _;
@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 use crate::limits::X509_NAME_BYTES;
 use crate::types::der::{Der, Malformed, OID, SEQUENCE, SET};
 
-/// Attributes that RFC 2253 gives a keyword, by the contents of their OID.
+/// The attribute types for which RFC 2253 defines a keyword, as pairs of OID and keyword.
 const KEYWORDS: [(&[u8], &str); 9] = [
     (&[0x55, 4, 3], "CN"),
     (&[0x55, 4, 6], "C"),
@@ -26,19 +26,20 @@ const KEYWORDS: [(&[u8], &str); 9] = [
     (&[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 1, 1], "UID"),
 ];
 
-/// Tags that Java prints as text: UTF8, Printable, T61, IA5, General, BMP strings.
+/// The tags of the values that Java prints as text: `UTF8String`, `PrintableString`, `T61String`,
+/// `IA5String`, `GeneralString` and `BMPString`.
 const TEXT_TAGS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 
-/// Why a name cannot be an identity.
+/// The reason why a certificate's subject cannot be used as an identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BadName {
-    /// No DER of a name.
+    /// The bytes are not a DER-encoded name.
     Malformed,
-    /// There is no attribute at all.
+    /// The name has no attributes.
     Empty,
-    /// Longer than [`X509_NAME_BYTES`].
+    /// The name is longer than [`X509_NAME_BYTES`], or a component of an OID is too large.
     TooLong,
-    /// Its text could stand for another name, too.
+    /// Another name could produce the same text.
     Ambiguous,
 }
 
@@ -54,16 +55,16 @@ impl fmt::Display for BadName {
             BadName::Malformed => "the subject is malformed",
             BadName::Empty => "the subject is empty",
             BadName::TooLong => "the subject is too long",
-            BadName::Ambiguous => "the subject has text that is no UTF-8 or contains a NUL",
+            BadName::Ambiguous => "the subject contains invalid UTF-8 or a NUL character",
         })
     }
 }
 
-/// The text of a name; `contents` are those of its outer `SEQUENCE`.
+/// Formats a name according to RFC 2253. `contents` are the contents of the name's outer `SEQUENCE`.
 ///
 /// # Errors
 ///
-/// [`BadName`] for names that cannot be an identity.
+/// Returns an error if the name cannot be used as an identity.
 pub fn rfc2253(contents: &[u8]) -> Result<String, BadName> {
     if contents.len() > X509_NAME_BYTES {
         return Err(BadName::TooLong);
@@ -76,11 +77,12 @@ pub fn rfc2253(contents: &[u8]) -> Result<String, BadName> {
     if parts.is_empty() {
         return Err(BadName::Empty);
     }
-    parts.reverse(); // the certificate begins with the country, the text with the common name
+    parts.reverse(); // RFC 2253 reverses the encoded order, which usually puts the common name first.
     Ok(parts.join(","))
 }
 
-/// One relative name: attributes joined by plus signs, in the order of the certificate.
+/// Formats one relative distinguished name. Its attributes are joined with `+` in the order in which they are
+/// encoded.
 fn relative(mut attributes: Der<'_>) -> Result<String, BadName> {
     let mut text = String::new();
     while !attributes.is_empty() {
@@ -103,6 +105,7 @@ fn relative(mut attributes: Der<'_>) -> Result<String, BadName> {
                     hex(value.whole, &mut text);
                 }
             }
+            // RFC 2253 writes any other attribute as its numeric OID and the hexadecimal DER of its value.
             None => {
                 dotted(oid, &mut text)?;
                 text.push('=');
@@ -113,7 +116,8 @@ fn relative(mut attributes: Der<'_>) -> Result<String, BadName> {
     if text.is_empty() { Err(BadName::Malformed) } else { Ok(text) }
 }
 
-/// A value as text. Java reads the bytes of every kind of string as UTF-8.
+/// Appends a string value, escaping special characters and any leading or trailing spaces. Like Java, this
+/// decodes every string type as UTF-8.
 fn escaped(bytes: &[u8], into: &mut String) -> Result<(), BadName> {
     let value = std::str::from_utf8(bytes).map_err(|_| BadName::Ambiguous)?;
     if value.contains('\0') {
@@ -134,12 +138,13 @@ fn escaped(bytes: &[u8], into: &mut String) -> Result<(), BadName> {
 fn hex(bytes: &[u8], into: &mut String) {
     into.push('#');
     for byte in bytes {
-        let _ = write!(into, "{byte:02x}"); // a String takes everything
+        let _ = write!(into, "{byte:02x}"); // Writing to a `String` cannot fail.
     }
 }
 
-/// An OID as numbers with dots.
+/// Appends an OID in dotted decimal notation.
 fn dotted(oid: &[u8], into: &mut String) -> Result<(), BadName> {
+    // Each number is encoded in base 128, with the high bit set on all of its bytes but the last.
     if oid.last().is_none_or(|last| last & 0x80 != 0) {
         return Err(BadName::Malformed);
     }
@@ -147,7 +152,7 @@ fn dotted(oid: &[u8], into: &mut String) -> Result<(), BadName> {
     let mut arc: u64 = 0;
     for byte in oid {
         if arc == 0 && *byte == 0x80 {
-            return Err(BadName::Malformed); // a padded number
+            return Err(BadName::Malformed); // DER does not allow leading zeros.
         }
         if arc >> 56 != 0 {
             return Err(BadName::TooLong);
@@ -156,6 +161,7 @@ fn dotted(oid: &[u8], into: &mut String) -> Result<(), BadName> {
         if byte & 0x80 != 0 {
             continue;
         }
+        // The first encoded number combines the first two components as `40 * first + second`.
         let (head, tail) =
             if first { (Some((arc / 40).min(2)), arc - 40 * (arc / 40).min(2)) } else { (None, arc) };
         if let Some(head) = head {

@@ -1,10 +1,9 @@
-//! The verifiers of both sides of a handshake.
+//! The certificate verifiers that rustls calls during a handshake, one for clients and one for servers.
 //!
-//! # Invariants
-//!
-//! * Whom to trust is [`Trust`]'s decision, for those who connect and for those we connect to.
-//! * A server is asked for its host as well, unless names do not matter. Between members of an ensemble, a
-//!   listed name does, and so does our own key: who has that is us.
+//! Both delegate chain verification to [`Trust`]. The server verifier also checks that the certificate is
+//! valid for the requested host, unless host name verification is disabled. Between ensemble members it
+//! accepts two alternatives: a certificate for a name in `ssl.quorum.allowedNames`, or one with this server's
+//! own public key. A peer that holds the same private key is necessarily a member.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +19,7 @@ use super::policies::readable;
 use super::trust::{Purpose, Trust};
 use crate::limits::TLS_ISSUER_HINTS;
 
-/// Signatures of handshakes, whoever is verified.
+/// Implements the methods for handshake signatures, which are identical in both verifier traits.
 macro_rules! signatures {
     () => {
         fn verify_tls12_signature(
@@ -49,15 +48,19 @@ macro_rules! signatures {
     };
 }
 
-/// Verifies those who connect.
+/// Verifies the certificates of connecting peers.
+///
+/// Host names are checked after the handshake, because rustls does not pass the peer's address to a verifier.
 pub struct Clients {
     trust: Arc<Trust>,
     mandatory: bool,
+    /// The CA names that are sent to help the client choose a certificate. Empty if there are too many to
+    /// send.
     hints: Vec<DistinguishedName>,
 }
 
 impl Clients {
-    /// A verifier; with `optional`, nobody has to show a certificate.
+    /// Creates a verifier. If `optional` is true, a client may connect without a certificate.
     pub fn new(trust: Arc<Trust>, optional: bool) -> Arc<Clients> {
         let hints = Some(trust.roots().subjects()).filter(|subjects| subjects.len() <= TLS_ISSUER_HINTS);
         Arc::new(Clients { trust, mandatory: !optional, hints: hints.unwrap_or_default() })
@@ -92,24 +95,24 @@ impl ClientCertVerifier for Clients {
     signatures!();
 }
 
-/// What makes a certificate a member's, whatever its host.
+/// Identifies the certificates that are accepted from an ensemble member even if they do not match its host.
 #[derive(Debug, Clone, Default)]
 pub struct Members {
-    /// Our own `SubjectPublicKeyInfo`: all members may share one key.
+    /// This server's own `SubjectPublicKeyInfo`. It is accepted because all members may share one key.
     pub own_key: Option<Vec<u8>>,
-    /// Names of `ssl.quorum.allowedNames`.
+    /// The names in `ssl.quorum.allowedNames`.
     pub names: Vec<ServerName<'static>>,
 }
 
 impl Members {
-    /// Is it for our own key?
+    /// Returns whether the certificate contains this server's own public key.
     pub fn is_own(&self, shown: &CertificateDer<'_>) -> bool {
         let own = self.own_key.as_deref();
         own.is_some_and(|own| Certificate::read(shown).is_ok_and(|certificate| certificate.public_key == own))
     }
 }
 
-/// Verifies those we connect to.
+/// Verifies the certificate of the server on an outgoing connection.
 pub struct Servers {
     trust: Arc<Trust>,
     names: bool,
@@ -117,7 +120,8 @@ pub struct Servers {
 }
 
 impl Servers {
-    /// A verifier; with `names`, the certificate must be for the host that was asked for, or one of `members`.
+    /// Creates a verifier. If `names` is true, the certificate must be valid for the requested host or match
+    /// `members`.
     pub fn new(trust: Arc<Trust>, names: bool, members: Members) -> Arc<Servers> {
         Arc::new(Servers { trust, names, members })
     }

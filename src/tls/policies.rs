@@ -1,13 +1,16 @@
-//! Certificates whose policies are marked critical.
+//! Support for certificates whose policy extensions are marked critical.
 //!
-//! rustls-webpki refuses every critical extension that it does not process, and it processes no policies. They
-//! decide about a chain only where one of its certificates demands an explicit policy (RFC 5280, section 6.1.2):
-//! all others are read here as if their policies were not marked critical.
+//! rustls-webpki rejects every critical extension that it does not process, and it does not process
+//! certificate policies. However, policies affect the validity of a chain only if one of its certificates
+//! requires an explicit policy (RFC 5280, section 6.1.2). For all other chains, rustls-webpki is given copies
+//! of the certificates in which the policy extensions are not critical. Clearing the flag changes the signed
+//! bytes, so [`AsSigned`] substitutes the original bytes when a signature is verified.
 //!
 //! # Invariants
 //!
-//! * Signatures are verified over the certificates as they were signed.
-//! * Where a certificate of a chain demands an explicit policy, critical policies stay refused.
+//! * Signatures are always verified over the original, unmodified certificates.
+//! * If any certificate in a chain requires an explicit policy, critical policy extensions are still
+//!   rejected.
 
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
@@ -16,39 +19,47 @@ use rustls::pki_types::{
 use super::certificate::{Certificate, Extension};
 use crate::types::der::{Der, SEQUENCE};
 
-/// `certificatePolicies`, `policyMappings` and `inhibitAnyPolicy` (2.5.29.32, 33 and 54).
+/// The OIDs of `certificatePolicies` (2.5.29.32), `policyMappings` (2.5.29.33) and `inhibitAnyPolicy`
+/// (2.5.29.54).
 const POLICIES: [&[u8]; 3] = [&[0x55, 0x1d, 32], &[0x55, 0x1d, 33], &[0x55, 0x1d, 54]];
-/// `policyConstraints` (2.5.29.36).
+/// The OID of `policyConstraints` (2.5.29.36).
 const CONSTRAINTS: &[u8] = &[0x55, 0x1d, 36];
-/// `requireExplicitPolicy` in it.
+/// The tag of the `requireExplicitPolicy` field in `policyConstraints`.
 const EXPLICIT_POLICY: u8 = 0x80;
 
-/// Contents of a `BOOLEAN`.
+/// The two values of a DER `BOOLEAN`.
 const TRUE: u8 = 0xff;
 const FALSE: u8 = 0;
 
-/// Does it demand an explicit policy?
+/// Returns whether the extension requires an explicit policy. To be safe, a malformed `policyConstraints`
+/// extension is assumed to require one.
 fn demands(extension: &Extension<'_>) -> bool {
     let constraints = Der(extension.value).expect(SEQUENCE);
     extension.id == CONSTRAINTS
         && constraints.map_or(true, |constraints| constraints.inside().optional(EXPLICIT_POLICY).is_some())
 }
 
-/// Is it about policies, without a demand for an explicit one?
+/// Returns whether this is a policy extension that can be ignored because it does not require an explicit
+/// policy.
 fn is_without_effect(extension: &Extension<'_>) -> bool {
     POLICIES.contains(&extension.id) || extension.id == CONSTRAINTS && !demands(extension)
 }
 
-/// Does this certificate demand an explicit policy of its chain?
+/// Returns whether the certificate requires an explicit policy for its chain.
 pub fn are_decisive(shown: &CertificateDer<'_>) -> bool {
     Certificate::read(shown).is_ok_and(|certificate| certificate.extensions().any(|e| demands(&e)))
 }
 
-/// The certificate as rustls-webpki can read it: itself, or a copy whose policies are not critical.
+/// Returns a version of the certificate that rustls-webpki can parse.
+///
+/// If the certificate has critical policy extensions that can be ignored, the result is a copy with their
+/// `critical` flags cleared. Otherwise it is the certificate itself.
 pub fn readable<'a>(shown: &'a CertificateDer<'_>) -> CertificateDer<'a> {
     let as_shown = CertificateDer::from(shown.as_ref());
     let Ok(certificate) = Certificate::read(shown) else { return as_shown };
     let flags = certificate.extensions().filter(is_without_effect).filter_map(|extension| extension.critical);
+    // Each flag is a slice of `shown`, so the difference between the addresses is its offset. Overwriting
+    // that one byte leaves all DER lengths valid.
     let places: Vec<usize> = flags
         .filter(|flag| *flag == [TRUE])
         .map(|flag| flag.as_ptr().addr() - shown.as_ref().as_ptr().addr())
@@ -58,17 +69,18 @@ pub fn readable<'a>(shown: &'a CertificateDer<'_>) -> CertificateDer<'a> {
     }
     let mut copy = shown.to_vec();
     for place in places {
-        assert_eq!(copy[place], TRUE, "the place of a flag in a certificate");
+        assert_eq!(copy[place], TRUE, "the offset must point to a critical flag in the certificate");
         copy[place] = FALSE;
     }
     CertificateDer::from(copy)
 }
 
-/// A signature algorithm for certificates that [`readable`] has changed.
+/// Wraps a signature algorithm so that it verifies the original bytes of a certificate that [`readable`] has
+/// modified.
 #[derive(Debug)]
 pub struct AsSigned<'a> {
     pub algorithm: &'static dyn SignatureVerificationAlgorithm,
-    /// What signatures cover: as it is read, and as it was signed.
+    /// For each certificate in the chain, the modified `TBSCertificate` and the original one.
     pub signed: &'a [(&'a [u8], &'a [u8])],
 }
 
@@ -79,6 +91,7 @@ impl SignatureVerificationAlgorithm for AsSigned<'_> {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
+        // Any other message, such as a revocation list, is verified unchanged.
         let original = self.signed.iter().find(|(read, _)| *read == message);
         self.algorithm.verify_signature(public_key, original.map_or(message, |(_, signed)| signed), signature)
     }
@@ -111,7 +124,9 @@ mod tests {
 
     #[test]
     fn critical_policies_are_readable_unless_an_explicit_one_is_demanded() {
-        // Any policy; a mapping's sequence; a number of certificates; constraints on mappings alone, and on policies.
+        // `any` is a list with one policy. The cases are: `certificatePolicies`, `policyMappings`,
+        // `inhibitAnyPolicy`, constraints on mappings only, constraints that require an explicit policy, and
+        // an unknown extension.
         let any: &[u8] = &[0x30, 6, 0x30, 4, 6, 2, 0x2a, 3];
         for (id, value, fine) in [
             (&[2, 5, 29, 32], any, true),

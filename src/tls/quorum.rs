@@ -1,20 +1,23 @@
-//! TLS between servers: what the quorum and election ports accept, and how they are connected to.
+//! TLS on the quorum and election ports, for both incoming and outgoing connections.
 //!
-//! | `sslQuorum` | `portUnification` | accepts | connects |
+//! Two settings determine the behaviour, as in ZooKeeper's `UnifiedServerSocket`:
+//!
+//! | `sslQuorum` | `portUnification` | accepts | connects with |
 //! |---|---|---|---|
-//! | false | false | plain | plain |
+//! | false | false | plaintext | plaintext |
 //! | true | false | TLS | TLS |
-//! | false | true | both | plain |
+//! | false | true | both | plaintext |
 //! | true | true | both | TLS |
 //!
-//! (`UnifiedServerSocket`; the two middle steps are those of a rolling change.)
+//! The last two rows are the intermediate steps when a running ensemble is migrated to TLS with rolling
+//! restarts.
 //!
 //! # Invariants
 //!
-//! * A peer that comes by TLS has a certificate for a host of the `server.N` lines, for a name of
-//!   `ssl.quorum.allowedNames` or for our own key: a certificate of the same authority for somebody else does
-//!   not make a server. `ssl.quorum.clientHostnameVerification=false` gives that up.
-//! * Without `portUnification` nothing but TLS is accepted once `sslQuorum` is on.
+//! * The certificate of a connecting peer must be valid for a host in the `server.N` lines or a name in
+//!   `ssl.quorum.allowedNames`, or contain this server's own public key. Being signed by the same CA is not
+//!   enough. `ssl.quorum.clientHostnameVerification=false` disables this check.
+//! * With `sslQuorum` enabled and `portUnification` disabled, only TLS connections are accepted.
 
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -34,22 +37,24 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
 use crate::config::settings::Settings;
 
-/// TLS between servers, as configured.
+/// The TLS acceptor and connector for connections between servers.
 #[derive(Debug)]
 pub struct QuorumTls {
     acceptor: ServerTls,
+    /// `None` if outgoing connections use plaintext.
     connector: Option<ClientTls>,
     plain_too: bool,
+    /// How long to wait for the first byte before treating an incoming connection as plaintext.
     detection: Duration,
 }
 
 impl QuorumTls {
-    /// Sets it up; `None` where neither `sslQuorum` nor `portUnification` is on. With it what an operator
-    /// should know.
+    /// Sets up TLS between servers, and returns it together with warnings for the operator. Returns `None` if
+    /// neither `sslQuorum` nor `portUnification` is enabled.
     ///
     /// # Errors
     ///
-    /// The file or key at fault with its cure.
+    /// Returns an error if a setting is invalid or a file cannot be used.
     pub fn new(settings: &Settings) -> Result<Option<(QuorumTls, Vec<String>)>, TlsError> {
         let (quorum, side) = (&settings.quorum, &settings.tls.quorum);
         if !quorum.ssl_quorum && !quorum.port_unification {
@@ -63,6 +68,7 @@ impl QuorumTls {
         if quorum.ssl_quorum {
             notices.extend(members::doubts(&quorum.ensemble, quorum.my_id, side)?);
         }
+        // The connector's warnings are dropped because it reads the same files as the acceptor.
         let tls = QuorumTls {
             acceptor,
             connector: connector.map(|(connector, _)| connector),
@@ -72,11 +78,12 @@ impl QuorumTls {
         Ok(Some((tls, notices)))
     }
 
-    /// Makes a stream of a connection that came from `from`, and tells who it is.
+    /// Detects whether an incoming connection from `from` uses TLS, and performs the handshake if it does.
+    /// Returns the stream and, if the peer presented a certificate, its identity.
     ///
     /// # Errors
     ///
-    /// Why the peer is refused.
+    /// Returns an error if the handshake fails, or if the peer uses plaintext and that is not allowed.
     pub async fn accept(
         &self,
         stream: TcpStream,
@@ -89,15 +96,16 @@ impl QuorumTls {
                 Ok((PeerStream::Tls(Box::new(TlsStream::Server(stream))), identity))
             }
             Speaks::Plain if self.plain_too => Ok((PeerStream::Plain(stream), None)),
-            Speaks::Plain => Err(Refusal::new(Reason::TlsPlaintext, "the port takes TLS alone (sslQuorum)")),
+            Speaks::Plain => Err(Refusal::new(Reason::TlsPlaintext, "this port accepts only TLS because sslQuorum=true")),
         }
     }
 
-    /// Makes a stream of a connection to `host`, the name or address of its `server.N` line.
+    /// Performs the handshake on an outgoing connection if `sslQuorum` is enabled. `host` is the name or
+    /// address in the other server's `server.N` line.
     ///
     /// # Errors
     ///
-    /// Why the other server is refused, or refuses us.
+    /// Returns an error if the handshake fails, including when either server rejects the other.
     pub async fn connect(&self, stream: TcpStream, host: &str) -> Result<PeerStream, Refusal> {
         match &self.connector {
             Some(connector) => {
@@ -108,21 +116,23 @@ impl QuorumTls {
         }
     }
 
-    /// Takes connections of servers of these hosts from now on: the ensemble has changed.
+    /// Replaces the member hosts that incoming certificates are checked against. Called when the ensemble is
+    /// reconfigured.
     ///
     /// # Errors
     ///
-    /// A host that cannot be in a certificate; then nothing changes.
+    /// Returns an error, and keeps the previous hosts, if a host is neither a DNS name nor an IP address.
     pub fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
         self.acceptor.set_hosts(hosts)
     }
 
-    /// Last second of the own certificate's validity, Unix time.
+    /// Returns the expiry time of this server's certificate, in seconds since the Unix epoch.
     pub fn own_not_after(&self) -> Option<i64> {
         self.acceptor.own_not_after()
     }
 
-    /// Looks at the files of both directions and reloads what has changed. Blocks.
+    /// Reloads the files if they have changed, and returns the outcomes for the acceptor and the connector,
+    /// in that order. Performs blocking I/O.
     pub fn poll(&self) -> [Polled; 2] {
         let connector = self.connector.as_ref().map_or(Polled::Unchanged, ClientTls::poll);
         [self.acceptor.poll(), connector]
@@ -132,9 +142,9 @@ impl QuorumTls {
 /// A connection between servers.
 #[derive(Debug)]
 pub enum PeerStream {
-    /// Not encrypted.
+    /// A plaintext connection.
     Plain(TcpStream),
-    /// Encrypted.
+    /// A TLS connection.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
@@ -143,7 +153,7 @@ impl PeerStream {
         matches!(self, PeerStream::Tls(_))
     }
 
-    /// Whether the other end has presented a certificate, which the handshake has then verified.
+    /// Returns whether the peer presented a certificate. If it did, the handshake has verified it.
     pub fn has_peer_certificate(&self) -> bool {
         matches!(self, PeerStream::Tls(stream) if stream.get_ref().1.peer_certificates().is_some())
     }

@@ -1,9 +1,7 @@
-//! Failed handshakes as reasons that an operator understands.
+//! Translates the errors of failed handshakes into refusals with stable reason codes.
 //!
-//! # Invariants
-//!
-//! * Every error of rustls has a [`Reason`]; what has none of its own is [`Reason::TlsHandshake`]
-//!   with the library's text.
+//! An error that has no specific [`Reason`] is reported as [`Reason::TlsHandshake`], with the message from
+//! rustls as the detail.
 
 use std::io;
 
@@ -13,13 +11,14 @@ use super::weak::Weak;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::Refusal;
 
-/// The refusal behind a failed handshake.
+/// Converts the I/O error from a failed handshake into a refusal.
 pub fn of_io(error: &io::Error) -> Refusal {
+    // tokio-rustls wraps TLS errors in an `io::Error`.
     if let Some(tls) = error.get_ref().and_then(|e| e.downcast_ref::<Error>()) {
         return of_tls(tls);
     }
     match error.kind() {
-        io::ErrorKind::TimedOut => Refusal::new(Reason::TlsHandshake, "the peer was silent for too long"),
+        io::ErrorKind::TimedOut => Refusal::new(Reason::TlsHandshake, "timed out waiting for the peer"),
         io::ErrorKind::UnexpectedEof => {
             Refusal::new(Reason::TlsHandshake, "the peer closed the connection during the handshake")
         }
@@ -27,7 +26,7 @@ pub fn of_io(error: &io::Error) -> Refusal {
     }
 }
 
-/// The refusal that an error of rustls stands for.
+/// Converts a rustls error into a refusal.
 pub fn of_tls(error: &Error) -> Refusal {
     if let Error::InvalidCertificate(CertificateError::Other(other)) = error
         && let Some(weak) = other.0.downcast_ref::<Weak>()
@@ -37,6 +36,7 @@ pub fn of_tls(error: &Error) -> Refusal {
     let reason = match error {
         Error::InvalidCertificate(certificate) => of_certificate(certificate),
         Error::NoCertificatesPresented => Reason::TlsNoCertificate,
+        // The first byte from the peer is not a TLS record type, so the peer is probably using plaintext.
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => Reason::TlsPlaintext,
         Error::PeerIncompatible(_) | Error::InvalidMessage(InvalidMessage::UnknownProtocolVersion) => {
             Reason::TlsProtocol
@@ -63,7 +63,7 @@ fn of_certificate(error: &CertificateError) -> Reason {
     }
 }
 
-/// What the other side says about us.
+/// Returns the reason for an alert from the peer. In this case it is the peer that rejected the handshake.
 fn of_alert(alert: AlertDescription) -> Reason {
     match alert {
         AlertDescription::CertificateRequired | AlertDescription::NoCertificate => Reason::TlsNoCertificate,

@@ -1,11 +1,14 @@
-//! Accepting TLS: from configured files to connections with an identity.
+//! Accepts TLS connections and determines each peer's identity from its certificate.
 //!
 //! # Invariants
 //!
-//! * Keys, trust and revocation lists are exchanged as one; a handshake sees the old set or the new one.
-//!   With an exchange all resumable sessions end, so that nobody resumes past a revocation.
-//! * A resumed session passes the same checks of host, identity and dates as a full handshake.
-//! * Handshakes are bounded in number and time; whoever is beyond is refused at once.
+//! * The key, the trusted certificates and the revocation lists are replaced atomically, so a handshake never
+//!   sees a mix of old and new.
+//! * A reload discards all resumable TLS sessions, so a client whose certificate was revoked cannot resume
+//!   one.
+//! * A resumed session undergoes the same host, identity and expiry checks as a full handshake.
+//! * Handshakes have a timeout, and the number in progress is limited. A connection beyond that limit is
+//!   rejected immediately.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -37,20 +40,22 @@ use crate::config::settings::{ClientAuth, TlsSide};
 use crate::limits::{TLS_HANDSHAKE_MS, TLS_HANDSHAKES, TLS_SESSIONS};
 use crate::os::clock;
 
-/// Who connects to a port.
+/// The kind of traffic on a TLS connection. It determines which settings apply and how host names are
+/// checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Role {
-    /// Clients: keys `ssl.*`.
+    /// Connections from ZooKeeper clients, configured by `ssl.*`.
     Client,
-    /// Other servers: keys `ssl.quorum.*`. Their certificates are for one of these hosts, for a name of
-    /// `ssl.quorum.allowedNames`, or for our own key.
+    /// Connections between servers, configured by `ssl.quorum.*`. A peer's certificate must be valid for one
+    /// of `hosts` or a name in `ssl.quorum.allowedNames`, or contain this server's own public key.
     Quorum {
-        /// Hosts of the `server.N` lines.
+        /// The hosts in the `server.N` lines.
         hosts: Vec<String>,
     },
-    /// People and tools, by HTTPS: the keys with this prefix.
+    /// HTTPS connections to the admin server or the metrics port.
     Http {
-        /// `ssl.quorum.` for the admin server, as in ZooKeeper; `metricsProvider.ssl.`.
+        /// The prefix of the settings: `ssl.quorum.` for the admin server, as in ZooKeeper, and
+        /// `metricsProvider.ssl.` for the metrics port.
         prefix: &'static str,
     },
 }
@@ -64,13 +69,15 @@ impl Role {
         }
     }
 
-    /// What certificates must be for. Clients are checked only where that is switched on.
+    /// Returns the hosts for which a connecting peer's certificate must be valid. They are checked only if
+    /// both `hostnameVerification` and `clientHostnameVerification` are enabled.
     fn hosts(&self, side: &TlsSide) -> Result<Hosts, TlsError> {
         let key = format!("{}allowedNames", self.prefix());
         let checked = side.hostname_verification && side.client_hostname_verification;
         match self {
             _ if !checked => Ok(Hosts::Any),
-            // Whoever asks is known by the subject; the hosts of members say nothing about it.
+            // An HTTP client is identified by its subject. It is not a member, so the members' host names do
+            // not apply to it.
             Role::Http { .. } => Ok(Hosts::Any),
             Role::Client => {
                 Ok(Hosts::Listed { names: hosts::listed(&side.allowed_names, &key)?, own_address: true })
@@ -82,7 +89,8 @@ impl Role {
         }
     }
 
-    /// What makes a certificate a member's beside the hosts of the ensemble. Nobody else has members.
+    /// Returns the key and names that identify an ensemble member regardless of its host. The result is empty
+    /// for roles other than `Quorum`.
     pub(super) fn members(&self, side: &TlsSide, material: &Material) -> Result<Members, TlsError> {
         if !matches!(self, Role::Quorum { .. }) {
             return Ok(Members::default());
@@ -94,44 +102,46 @@ impl Role {
     }
 }
 
-/// Who a peer is by its certificate.
+/// The identity of a peer, taken from its verified certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct X509Identity {
-    /// The subject in Java's RFC 2253 form: the id of scheme `x509`.
+    /// The subject in Java's RFC 2253 format. This is the peer's ID in the `x509` ACL scheme.
     pub name: String,
-    /// Serial number, hexadecimal, for the audit record.
+    /// The certificate's serial number in hexadecimal, for the audit log.
     pub serial: String,
-    /// Last second of the certificate's validity, Unix time.
+    /// The certificate's expiry time, in seconds since the Unix epoch.
     pub not_after: i64,
 }
 
-/// What came of a look at the files.
+/// The outcome of checking the TLS files for changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Polled {
     /// No file has changed.
     Unchanged,
-    /// The new files are in use; what an operator should know about them.
+    /// The changed files were loaded and are now in use. Contains warnings for the operator.
     Reloaded(Vec<String>),
-    /// The new files are unusable for this reason, the old ones stay in use.
+    /// The changed files could not be loaded. The previous keys and certificates remain in use.
     Kept(TlsError),
 }
 
-/// What was read from one state of the files.
+/// The state that is built from the files, and replaced as a whole on reload.
 struct Current {
     config: Arc<ServerConfig>,
-    /// `None` where nobody shows a certificate.
+    /// `None` if client certificates are not requested (`clientAuth=none`).
     trust: Option<Arc<Trust>>,
     members: Members,
 }
 
-/// One acceptor, shared by all connections of a port.
+/// A TLS acceptor that is shared by all connections on a port. Its key and trust stores can be reloaded.
 pub struct ServerTls {
     side: TlsSide,
     role: Role,
     hosts: ArcSwap<Hosts>,
     current: ArcSwap<Current>,
     own_not_after: Mutex<Option<i64>>,
+    /// The state of the files at the last attempt to load them.
     looked: Mutex<Look>,
+    /// Each handshake in progress holds one of `limit` permits.
     permits: Semaphore,
     limit: usize,
 }
@@ -143,12 +153,14 @@ impl std::fmt::Debug for ServerTls {
 }
 
 impl ServerTls {
-    /// An acceptor by the keys of a side, and what an operator should know.
+    /// Creates an acceptor from the settings in `side`. Also returns warnings for the operator.
     ///
     /// # Errors
     ///
-    /// The file or key at fault with its cure.
+    /// Returns an error if a setting is invalid or a file cannot be used.
     pub fn new(side: &TlsSide, role: Role) -> Result<(ServerTls, Vec<String>), TlsError> {
+        // Record the state of the files before reading them, so that the next poll notices a change made
+        // while they are being read.
         let looked = Look::at(&files(side));
         let hosts = ArcSwap::from_pointee(role.hosts(side)?);
         let material = Material::load(side, role.prefix())?;
@@ -166,38 +178,40 @@ impl ServerTls {
         Ok((tls, material.notices))
     }
 
-    /// The same with another bound on handshakes under way (`netty.server.outstandingHandshake.limit`).
+    /// Sets the maximum number of concurrent handshakes (`netty.server.outstandingHandshake.limit`).
     pub fn with_handshakes(self, limit: usize) -> ServerTls {
         let limit = limit.clamp(1, Semaphore::MAX_PERMITS);
         ServerTls { permits: Semaphore::new(limit), limit, ..self }
     }
 
-    /// Servers of these hosts may connect from now on; established connections stay.
+    /// Replaces the member hosts that incoming certificates are checked against. Established connections are
+    /// not affected.
     ///
     /// # Errors
     ///
-    /// The host that is neither a DNS name nor an address; then nothing changes.
+    /// Returns an error, and keeps the previous hosts, if a host is neither a DNS name nor an IP address.
     pub fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
         let hosts = Role::Quorum { hosts }.hosts(&self.side)?;
         self.hosts.store(Arc::new(hosts));
         Ok(())
     }
 
-    /// Handshakes under way.
+    /// Returns the number of handshakes in progress.
     pub fn handshakes(&self) -> usize {
         self.limit.saturating_sub(self.permits.available_permits())
     }
 
-    /// Last second of the own certificate's validity, Unix time.
+    /// Returns the expiry time of this server's certificate, in seconds since the Unix epoch.
     pub fn own_not_after(&self) -> Option<i64> {
         *self.own_not_after.lock()
     }
 
-    /// Reads all files again and puts them to use for new connections. Blocks.
+    /// Reloads all files and uses them for new connections. Returns warnings for the operator. Performs
+    /// blocking I/O.
     ///
     /// # Errors
     ///
-    /// The file or key at fault; then what was in use stays.
+    /// Returns an error if a file cannot be used. The previous keys and certificates then remain in use.
     pub fn reload(&self) -> Result<Vec<String>, TlsError> {
         let material = Material::load(&self.side, self.role.prefix())?;
         let config = configure(&self.side, &self.role, &material)?;
@@ -206,9 +220,10 @@ impl ServerTls {
         Ok(material.notices)
     }
 
-    /// Looks at the files and reloads if one has changed. Blocks.
+    /// Reloads the files if any of them has changed since the last call. Performs blocking I/O.
     pub fn poll(&self) -> Polled {
         let look = Look::at(&files(&self.side));
+        // The new state is stored even if the reload fails, so that a broken file is reported only once.
         if std::mem::replace(&mut *self.looked.lock(), look.clone()) == look {
             return Polled::Unchanged;
         }
@@ -218,12 +233,13 @@ impl ServerTls {
         }
     }
 
-    /// Runs the handshake with a peer that connected from `from`.
+    /// Performs the server side of the handshake with a peer at address `from`. Returns the stream and, if
+    /// the peer presented a certificate, its identity.
     ///
     /// # Errors
     ///
-    /// Why the peer is refused. The stream is closed then; the peer was told by a TLS alert where
-    /// it got so far.
+    /// Returns the reason why the peer was rejected, and closes the stream. If rustls rejected the handshake,
+    /// the peer has been sent a TLS alert.
     pub async fn accept<S>(
         &self,
         stream: S,
@@ -233,8 +249,10 @@ impl ServerTls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let Ok(_permit) = self.permits.try_acquire() else {
-            return Err(Refusal::new(Reason::TlsBusy, format!("{} handshakes are under way", self.limit)));
+            return Err(Refusal::new(Reason::TlsBusy, format!("the limit of {} concurrent handshakes has been reached", self.limit)));
         };
+        // Use one configuration for both the handshake and the checks after it, even if a reload happens in
+        // between.
         let current = self.current.load_full();
         let acceptor = TlsAcceptor::from(Arc::clone(&current.config));
         let limit = Duration::from_millis(TLS_HANDSHAKE_MS);
@@ -244,7 +262,7 @@ impl ServerTls {
             Err(_) => {
                 return Err(Refusal::new(
                     Reason::TlsHandshake,
-                    format!("no handshake within {TLS_HANDSHAKE_MS} ms"),
+                    format!("the handshake did not complete within {TLS_HANDSHAKE_MS} ms"),
                 ));
             }
         };
@@ -252,7 +270,10 @@ impl ServerTls {
         Ok((stream, identity))
     }
 
-    /// Who the peer is, once rustls has verified its certificate.
+    /// Returns the peer's identity after a successful handshake, or `None` if it presented no certificate.
+    ///
+    /// The expiry and host checks are made here because rustls does not call the verifier for a resumed
+    /// session.
     fn identity(
         &self,
         current: &Current,
@@ -265,6 +286,7 @@ impl ServerTls {
         let [own, ..] = chain else { return Ok(None) };
         still_valid(chain, trust)?;
         let identity = identity_of(own)?;
+        // A peer with this server's own key is an ensemble member, whichever host the certificate names.
         if !current.members.is_own(own) {
             let checked = self.hosts.load().check(chain, from, trust);
             checked.map_err(|refusal| refusal.of(identity.name.clone()))?;
@@ -273,8 +295,10 @@ impl ServerTls {
     }
 }
 
-/// Certificates of a resumed session may have expired since its first handshake. One that is not needed may
-/// have expired long ago, so the chain is then verified again.
+/// Checks that the chain has not expired since it was verified, which can happen with a resumed session.
+///
+/// A peer may send expired certificates that are not needed to build a valid chain. An expired certificate
+/// therefore causes the chain to be verified again instead of being rejected outright.
 fn still_valid(chain: &[CertificateDer<'_>], trust: &Trust) -> Result<(), Refusal> {
     let now = clock::wall_ms().div_euclid(1000);
     let expired = chain.iter().any(|der| Certificate::read(der).is_ok_and(|c| now > c.not_after));
@@ -283,11 +307,11 @@ fn still_valid(chain: &[CertificateDer<'_>], trust: &Trust) -> Result<(), Refusa
     trust.verify(own, issuers, now, Purpose::CLIENT).map_err(|error| refusal::of_tls(&error))
 }
 
-/// The identity in a verified certificate.
+/// Extracts the identity from a verified certificate.
 ///
 /// # Errors
 ///
-/// [`Reason::TlsIdentity`] where its subject can be none.
+/// Returns a refusal with [`Reason::TlsIdentity`] if the subject cannot be used as an identity.
 pub fn identity_of(der: &CertificateDer<'_>) -> Result<X509Identity, Refusal> {
     let refuse = |what: String| Refusal::new(Reason::TlsIdentity, what);
     let certificate = Certificate::read(der).map_err(|e| refuse(e.to_string()))?;
@@ -300,19 +324,19 @@ fn configure(side: &TlsSide, role: &Role, material: &Material) -> Result<Current
     let own = material.own.clone().ok_or_else(|| {
         TlsError::config(
             format!("{prefix}keyStore.location is not set"),
-            "name the file with the server's key and certificate",
+            "set it to the file with the server's private key and certificate",
         )
     })?;
     let builder = ServerConfig::builder_with_provider(Arc::clone(&material.engine.provider))
         .with_protocol_versions(&material.engine.versions)
-        .map_err(|e| TlsError::config(format!("{prefix}*: {e}"), "check protocols and cipher suites"))?;
+        .map_err(|e| TlsError::config(format!("{prefix}*: {e}"), "check the enabled protocols and cipher suites"))?;
     let (verifier, trust) = match side.client_auth {
         ClientAuth::None => (WebPkiClientVerifier::no_client_auth(), None),
         asked if material.roots.is_empty() => {
             let key = format!("{prefix}trustStore.location is not set, and {prefix}clientAuth is {asked:?}");
             return Err(TlsError::config(
                 key,
-                format!("name the file with the trusted authorities, or set {prefix}clientAuth=none"),
+                format!("set it to a file with the trusted CA certificates, or set {prefix}clientAuth=none"),
             ));
         }
         asked => {
@@ -324,8 +348,12 @@ fn configure(side: &TlsSide, role: &Role, material: &Material) -> Result<Current
     };
     let resolver = Arc::new(rustls::sign::SingleCertAndKey::from(own));
     let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(resolver);
+    // FIPS requires the extended master secret extension for TLS 1.2.
     config.require_ems = FIPS;
+    // If cipher suites are configured, their order takes precedence over the client's preference.
     config.ignore_client_order = !side.ciphersuites.is_empty();
+    // Each configuration gets a new session cache, so a reload invalidates all resumable sessions.
+    // Connections between servers are never resumed.
     config.session_storage = match role {
         Role::Client | Role::Http { .. } => ServerSessionMemoryCache::new(TLS_SESSIONS),
         Role::Quorum { .. } => Arc::new(NoServerSessionStorage {}),

@@ -1,4 +1,4 @@
-//! Both sides against each other, over a pipe in memory.
+//! Tests that connect the TLS client to the TLS server through an in-memory pipe.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -44,7 +44,7 @@ fn authority(name: &str) -> Authority {
 }
 
 impl Authority {
-    /// Certificate and key in one PEM.
+    /// Issues a certificate, and returns it together with its private key as PEM.
     fn issue(&self, name: &str, hosts: &[&str], change: impl FnOnce(&mut CertificateParams)) -> String {
         let hosts: Vec<String> = hosts.iter().map(|h| (*h).to_owned()).collect();
         let mut params = CertificateParams::new(hosts).unwrap();
@@ -54,6 +54,7 @@ impl Authority {
         params.signed_by(&key, &self.issuer).unwrap().pem() + &key.serialize_pem()
     }
 
+    /// Returns a PEM revocation list that revokes `serial` and expires at the start of the year `until`.
     fn revoke(&self, serial: u64, until: i32) -> String {
         let revoked = RevokedCertParams {
             serial_number: SerialNumber::from(serial),
@@ -73,7 +74,7 @@ impl Authority {
     }
 }
 
-/// A directory with an authority, and files made on demand.
+/// A temporary directory with a CA. Key and certificate files are created in it on demand.
 struct Bench {
     dir: tempfile::TempDir,
     ca: Authority,
@@ -96,7 +97,7 @@ impl Bench {
         self.dir.path().join(name)
     }
 
-    /// A side with this key file and our authority.
+    /// Returns settings that use the file `key` as the key store and trust the fixture's CA.
     fn side(&self, key: &str) -> TlsSide {
         let mut side = Settings::default().tls.client;
         side.key_store.location = Some(self.path(key));
@@ -124,9 +125,10 @@ fn from() -> IpAddr {
     LOOPBACK.parse().unwrap()
 }
 
+/// The results of a connection attempt on the server and on the client, in that order.
 type Met = (Result<Option<X509Identity>, Refusal>, Result<(), Refusal>);
 
-/// One handshake and four bytes each way; what each side made of it.
+/// Performs a handshake in which the client expects `host`, then exchanges four bytes in each direction.
 async fn meet_at(server: &ServerTls, client: &ClientTls, host: &str) -> Met {
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     let accept = async {
@@ -236,7 +238,8 @@ async fn refusals_have_their_reasons() {
     assert!(meet_at(&acceptor, &any, "zk9.example").await.1.is_ok());
 }
 
-/// A certificate of the authority for `name`, as openssl makes it: with another hash or key than we do.
+/// Issues a certificate for `name` from the fixture's CA. Uses OpenSSL so that tests can choose a weak hash
+/// or a short key.
 fn by_openssl(
     bench: &Bench,
     name: &str,
@@ -290,7 +293,7 @@ fn weak_certificates_are_refused_by_their_name() {
     assert_eq!(old.reason, Reason::TlsWeak);
     assert_eq!(old.detail, "the certificate CN=old is signed with SHA-1");
     assert!(material.notices.is_empty(), "{:?}", material.notices);
-    // The handshake's signature is where a short key shows; the chain is good.
+    // The chain itself is valid. A short key only causes an error when the handshake signature is verified.
     let short = by_openssl(&bench, "short", &key(1024), MessageDigest::sha256());
     let error = trust.explain(rustls::CertificateError::BadSignature.into(), &short, &[]);
     assert_eq!(refusal::of_tls(&error).detail, "the certificate CN=short has an RSA key of 1024 bits");
@@ -320,7 +323,7 @@ async fn critical_policies_are_no_reason_to_refuse() {
             here.unwrap();
         }
     }
-    // What was changed behind the signature is refused as ever.
+    // A certificate that was modified after it was signed must still be rejected.
     let trust = trust::Trust::new(&material::Material::load(&bench.client(), "ssl.").unwrap()).unwrap();
     let text = bench.ca.issue("client", &[], with(true));
     let mut der = CertificateDer::from_pem_slice(text.as_bytes()).unwrap().to_vec();
@@ -414,7 +417,7 @@ async fn changed_files_are_taken_and_broken_ones_are_not() {
     let server = ServerTls::new(&bench.server(), Role::Client).unwrap().0;
     assert_eq!(server.poll(), Polled::Unchanged);
     bench.write("server.pem", "no PEM at all");
-    let Polled::Kept(why) = server.poll() else { panic!("a broken file was taken") };
+    let Polled::Kept(why) = server.poll() else { panic!("a broken file was not rejected") };
     assert!(why.to_string().contains("server.pem"), "{why}");
     assert_eq!(server.poll(), Polled::Unchanged);
     assert!(meet_at(&server, &client, "localhost").await.1.is_ok(), "the old key stays in use");
@@ -425,7 +428,8 @@ async fn changed_files_are_taken_and_broken_ones_are_not() {
     assert!(Path::new(&bench.path("server.pem")).exists());
 }
 
-/// A client that resumes, as Java's and kazoo's do, and shows exactly `shown` for its key.
+/// Returns a connector that resumes TLS sessions, as the Java client and kazoo do. If `shown` is given, it is
+/// presented instead of the chain in the key store.
 fn resuming(side: &TlsSide, shown: Option<Vec<CertificateDer<'static>>>) -> tokio_rustls::TlsConnector {
     let material = material::Material::load(side, "ssl.").unwrap();
     let mut own = CertifiedKey::clone(material.own.as_ref().unwrap());
@@ -442,7 +446,7 @@ fn resuming(side: &TlsSide, shown: Option<Vec<CertificateDer<'static>>>) -> toki
 async fn sessions_are_resumed_with_their_identity_until_trust_is_exchanged() {
     let bench = Bench::new();
     let server = ServerTls::new(&bench.server(), Role::Client).unwrap().0;
-    // An unrelated certificate that has expired long ago is in the chain of many an old key store.
+    // Many old key stores have an unrelated, long-expired certificate in their chain.
     let mut past = CertificateParams::new(Vec::new()).unwrap();
     past.not_after = date_time_ymd(2020, 1, 1);
     let past = past.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone();
@@ -464,7 +468,7 @@ async fn sessions_are_resumed_with_their_identity_until_trust_is_exchanged() {
         let connect = async {
             let name = hosts::server_name("localhost").unwrap();
             let mut stream = connector.connect(name, theirs).await.unwrap();
-            stream.read_exact(&mut [0]).await.unwrap(); // the ticket comes before it
+            stream.read_exact(&mut [0]).await.unwrap(); // This read also receives the session ticket.
         };
         kinds.push(tokio::join!(accept, connect).0);
     }
@@ -486,7 +490,7 @@ async fn silent_peers_and_too_many_of_them_are_refused() {
     assert_eq!(server.handshakes(), 0);
 }
 
-/// Polls once.
+/// Polls the future once, and returns its output if it is ready.
 fn futures_poll<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
     let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
     match std::pin::Pin::new(future).poll(&mut cx) {

@@ -1,13 +1,16 @@
-//! Which certificates a side trusts, and for which hosts they are.
+//! Verifies a peer's certificate against the trust store and the revocation lists.
+//!
+//! Chains, validity periods, signatures and revocation are checked by rustls-webpki, with one addition. As in
+//! Java, a certificate that is itself in the trust store is accepted as long as it is within its validity
+//! period. Such a certificate is called *pinned* here. Java deployments often use self-signed CA certificates
+//! as peer certificates, which rustls-webpki would reject.
 //!
 //! # Invariants
 //!
-//! * Chains, dates, signatures and revocation are judged by rustls-webpki. One thing is added: a peer
-//!   that shows exactly a certificate of the trust store is trusted while that is valid, as in Java
-//!   (self-signed certificates marked as authorities are common there). With revocation lists it is not.
-//! * With revocation on, a status that no list tells, or only an outdated one, is a refusal.
-//! * A common name is a host only where no authority of the chain is limited to certain names: such limits
-//!   hold for alternative names alone.
+//! * If revocation lists are configured, no certificate is treated as pinned.
+//! * If revocation lists are configured, a certificate is rejected unless an unexpired list covers it.
+//! * Unless a certificate is pinned, its common name is used as a host name only if no CA in the chain or the
+//!   trust store has name constraints. Those constraints are enforced only for alternative names.
 
 use std::iter::once;
 use std::sync::Arc;
@@ -27,16 +30,16 @@ use super::material::Material;
 use super::policies::{self, AsSigned, readable};
 use super::{hosts, weak};
 
-/// What a certificate is used for, as contents of the purpose's OID.
+/// An extended key usage, represented by its OID without tag and length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Purpose(&'static [u8]);
 
 impl Purpose {
-    /// To accept connections.
+    /// `serverAuth`: the certificate may be used to accept connections.
     pub const SERVER: Purpose = Purpose(&[0x2b, 6, 1, 5, 5, 7, 3, 1]);
-    /// To connect.
+    /// `clientAuth`: the certificate may be used to open connections.
     pub const CLIENT: Purpose = Purpose(&[0x2b, 6, 1, 5, 5, 7, 3, 2]);
-    /// `anyExtendedKeyUsage`.
+    /// `anyExtendedKeyUsage`: the certificate may be used for any purpose.
     const ANY: Purpose = Purpose(&[0x55, 0x1d, 0x25, 0]);
 }
 
@@ -51,19 +54,21 @@ impl ExtendedKeyUsageValidator for Purpose {
             present.push(id.to_decoded_oid());
         }
         if present.is_empty() {
-            return Ok(()); // no list: any purpose
+            return Ok(()); // A certificate without extended key usages is valid for any purpose.
         }
         let required = KeyUsage::required_if_present(self.0);
         Err(webpki::Error::RequiredEkuNotFoundContext(RequiredEkuNotFoundContext { required, present }))
     }
 }
 
-/// Authorities, single certificates and revocation lists of one side.
+/// The trusted certificates and revocation lists for one group of TLS settings.
 pub struct Trust {
     roots: Arc<RootCertStore>,
+    /// The DER encoding of every certificate in the trust store.
     trusted: Arc<Vec<Vec<u8>>>,
     lists: Vec<CertRevocationList<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
+    /// Whether any certificate in the trust store has name constraints.
     constrained: bool,
 }
 
@@ -74,16 +79,16 @@ impl std::fmt::Debug for Trust {
 }
 
 impl Trust {
-    /// What the files of a side say.
+    /// Builds the verifier state from the loaded trust store and revocation lists.
     ///
     /// # Errors
     ///
-    /// There is no authority, or a revocation list is broken.
+    /// Returns an error if there is no trusted certificate or a revocation list is malformed.
     pub fn new(material: &Material) -> Result<Arc<Trust>, TlsError> {
         let cannot = |why: &dyn std::fmt::Display| {
             TlsError::config(
-                format!("trust cannot be set up: {why}"),
-                "check trust store and revocation lists",
+                format!("cannot set up certificate verification: {why}"),
+                "check the trust store and the revocation lists",
             )
         };
         if material.roots.is_empty() {
@@ -100,21 +105,22 @@ impl Trust {
         }))
     }
 
-    /// The authorities.
+    /// Returns the trust anchors.
     pub fn roots(&self) -> &RootCertStore {
         &self.roots
     }
 
-    /// Algorithms of signatures.
+    /// Returns the supported signature algorithms.
     pub fn algorithms(&self) -> &WebPkiSupportedAlgorithms {
         &self.algorithms
     }
 
-    /// Is this certificate trusted for this purpose? `issuers` came with it, in any order.
+    /// Verifies that the peer's certificate `shown` is trusted for `purpose`. `issuers` are the other
+    /// certificates that the peer sent, in any order.
     ///
     /// # Errors
     ///
-    /// Why not.
+    /// Returns the reason why the certificate is not trusted.
     pub fn verify(
         &self,
         shown: &CertificateDer<'_>,
@@ -128,6 +134,9 @@ impl Trust {
         let chain = || once(shown).chain(issuers);
         let read: Vec<CertificateDer<'_>> = chain().map(readable).collect();
         let as_shown = read.iter().eq(chain());
+        // Verify the original certificates if none had to be modified, or if the chain requires an explicit
+        // policy and its policies therefore cannot be ignored. Otherwise verify the modified copies, with
+        // algorithms that check each signature against the original bytes. See the `policies` module.
         let verdict = if as_shown || chain().any(policies::are_decisive) {
             self.path(shown, issuers, self.algorithms.all, now, purpose)
         } else {
@@ -144,12 +153,12 @@ impl Trust {
         verdict.map_err(|error| self.explain(of_webpki(error), shown, issuers))
     }
 
-    /// The error with the weak certificate behind it, if there is one.
+    /// If a weak signature or key caused `error`, replaces it with an error that names the weak certificate.
     pub fn explain(&self, error: Error, shown: &CertificateDer<'_>, issuers: &[CertificateDer<'_>]) -> Error {
         weak::explain(error, once(shown).chain(issuers).map(|der| der.as_ref()), &self.trusted)
     }
 
-    /// Is a certificate that was verified for this host?
+    /// Returns whether the certificate `shown`, which must already have been verified, is valid for `host`.
     pub fn is_for(
         &self,
         shown: &CertificateDer<'_>,
@@ -158,14 +167,19 @@ impl Trust {
     ) -> bool {
         let limited =
             |der: &CertificateDer<'_>| Certificate::read(der).is_ok_and(|c| c.has_name_constraints());
+        // Name constraints are not enforced for the common name, so it is ignored whenever a CA might have
+        // them. A pinned certificate does not depend on a CA.
         let common_name = self.is_pinned(shown) || !(self.constrained || issuers.iter().any(limited));
         hosts::is_for(shown, host, common_name)
     }
 
+    /// Returns whether the certificate is itself in the trust store. Always false if there are revocation
+    /// lists, because a pinned certificate is not checked against them.
     fn is_pinned(&self, shown: &CertificateDer<'_>) -> bool {
         self.lists.is_empty() && self.trusted.iter().any(|der| der.as_slice() == shown.as_ref())
     }
 
+    /// Builds and verifies a chain from `shown` to a trust anchor, including the revocation check.
     fn path(
         &self,
         shown: &CertificateDer<'_>,
@@ -175,7 +189,7 @@ impl Trust {
         purpose: Purpose,
     ) -> Result<(), webpki::Error> {
         let lists: Vec<&CertRevocationList<'_>> = self.lists.iter().collect();
-        // Without a list there is nothing to build: revocation is off.
+        // The builder fails if there are no lists, which leaves revocation checking disabled.
         let revocation = RevocationOptionsBuilder::new(&lists)
             .ok()
             .map(|options| options.with_expiration_policy(ExpirationPolicy::Enforce).build());
@@ -186,12 +200,12 @@ impl Trust {
     }
 }
 
-/// What the signature of a certificate covers; nothing where it is none.
+/// Returns the signed part of a certificate, or an empty slice if it cannot be parsed.
 fn covered<'a>(der: &'a CertificateDer<'_>) -> &'a [u8] {
     Certificate::read(der).map_or(&[], |certificate| certificate.signed)
 }
 
-/// Is a trusted certificate valid now?
+/// Checks that a pinned certificate is within its validity period.
 fn in_time(shown: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
     let certificate = Certificate::read(shown).map_err(|_| CertificateError::BadEncoding)?;
     let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
@@ -202,7 +216,8 @@ fn in_time(shown: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
     }
 }
 
-/// The error in the words of rustls, which picks the alert by it.
+/// Converts a rustls-webpki error into the equivalent rustls error, which determines the TLS alert that is
+/// sent to the peer.
 fn of_webpki(error: webpki::Error) -> Error {
     use webpki::Error as W;
     let error = match error {

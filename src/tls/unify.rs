@@ -1,34 +1,32 @@
-//! Ports that take TLS and plain connections, told apart by the first byte.
+//! Port unification: distinguishes TLS from plaintext connections on the same port by their first byte.
 //!
-//! A TLS connection begins with a handshake record, byte 22. No plain connection does: a client's
-//! begins with the length of its connect request, whose first byte is 0, or with a four-letter
-//! word; a server's with a negative protocol number or, for learners, with the length of a packet.
+//! A TLS connection starts with a handshake record, whose first byte is 22. No plaintext connection starts
+//! that way. A client sends either the length of its connect request, whose first byte is 0, or a four-letter
+//! word. A server sends a negative protocol version or, if it is a learner, the length of a packet.
 //!
-//! # Invariants
-//!
-//! * The byte is looked at and stays in the socket: whoever reads next sees all of the stream.
+//! The byte is only peeked at, so the next reader still sees the whole stream.
 
 use std::io;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-/// First byte of a TLS connection.
+/// The first byte of a TLS connection: the content type of a handshake record.
 pub const HANDSHAKE: u8 = 22;
 
-/// What a connection speaks.
+/// The protocol that an incoming connection uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Speaks {
     Tls,
-    /// Anything else.
+    /// Anything other than TLS.
     Plain,
 }
 
-/// Waits for the first byte.
+/// Waits for the first byte of the connection and detects the protocol from it.
 ///
 /// # Errors
 ///
-/// The socket failed, or was closed before a byte came.
+/// Returns an error if the socket fails or is closed before a byte arrives.
 pub async fn detect(stream: &TcpStream) -> io::Result<Speaks> {
     let mut first = [0];
     match stream.peek(&mut first).await? {
@@ -38,12 +36,14 @@ pub async fn detect(stream: &TcpStream) -> io::Result<Speaks> {
     }
 }
 
-/// The same within `ssl.quorum.handshakeDetectionTimeoutMillis`; whoever is silent is plain, as in
-/// ZooKeeper: between servers the acceptor may have to speak first.
+/// Like [`detect`], but waits no longer than `limit` (`ssl.quorum.handshakeDetectionTimeoutMillis`).
+///
+/// As in ZooKeeper, a peer that sends nothing in that time is treated as plaintext, because it may be waiting
+/// for the accepting server to send first.
 ///
 /// # Errors
 ///
-/// As [`detect`].
+/// The same as for [`detect`].
 pub async fn detect_within(stream: &TcpStream, limit: Duration) -> io::Result<Speaks> {
     tokio::time::timeout(limit, detect(stream)).await.unwrap_or(Ok(Speaks::Plain))
 }

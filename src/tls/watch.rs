@@ -1,19 +1,19 @@
-//! Has a file changed? Asked by looking, not by being told: it works on every file system.
+//! Detects changes to the TLS files by polling their metadata. Unlike change notifications, this works on
+//! every file system.
 //!
-//! # Invariants
-//!
-//! * A look costs one `stat` a file and nothing else; there are as many files as the configuration names.
-//! * Renamed and replaced files are seen by their inode, rewritten ones by their times.
+//! Each poll costs one `stat` call per configured file. A file that was replaced has a different inode, and
+//! one that was rewritten in place has different timestamps.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
-/// How a set of files looked at one moment.
+/// The device, inode, size and timestamps of a set of files at one moment. Two values differ if a file
+/// changed between them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Look(Vec<Option<[i64; 7]>>);
 
 impl Look {
-    /// Looks at the files; one that cannot be seen looks like none.
+    /// Reads the metadata of `files`. A file whose metadata cannot be read is recorded as missing.
     pub fn at(files: &[PathBuf]) -> Look {
         let one = |file: &PathBuf| {
             let meta = std::fs::metadata(file).ok()?;

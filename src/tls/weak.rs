@@ -1,13 +1,15 @@
-//! Certificates that are too weak to prove anything: signed with SHA-1 or older, or with a short RSA key.
+//! Identifies weak certificates: those signed with SHA-1 or an older hash, and those with a short RSA key.
 //!
-//! A signature proves a certificate as long as nobody can make a second one that it fits as well. That no
-//! longer holds for SHA-1 and MD5, nor for RSA keys under 2048 bits (NIST SP 800-131A), so whoever relies on them
-//! is not known. A peer that is refused for it is told so with its certificate's name, never as unknown.
+//! SHA-1 and MD5 are no longer collision resistant, and RSA keys under 2048 bits are no longer considered
+//! secure (NIST SP 800-131A), so such a certificate does not authenticate its owner. rustls-webpki rejects it
+//! with a generic signature error. This module replaces that error with one that names the certificate and
+//! its weakness, and provides the same text for warnings when a store is loaded.
 //!
 //! # Invariants
 //!
-//! * This explains refusals and warns. It trusts nobody whom rustls-webpki refuses.
-//! * The signature of a trusted certificate is never looked at: it is trusted as it stands.
+//! * This module only produces messages. It never accepts a certificate that rustls-webpki rejects.
+//! * The signature on a certificate in the trust store is never blamed, because that signature is not
+//!   verified.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,11 +19,11 @@ use rustls::{CertificateError, Error, OtherError};
 use super::certificate::Certificate;
 use crate::types::der::{Der, INTEGER, OID, SEQUENCE};
 
-/// Shortest RSA key, bits.
+/// The minimum length of an RSA key, in bits.
 const RSA_BITS: usize = 2048;
-/// `rsaEncryption`.
+/// The OID of `rsaEncryption`.
 const RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 1];
-/// Signature algorithms with a broken hash.
+/// The OIDs of signature algorithms that use a broken hash function, each with the name of the hash.
 const SIGNATURES: [(&[u8], &str); 6] = [
     (&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 5], "SHA-1"),
     (&[0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 1], "SHA-1"),
@@ -31,7 +33,7 @@ const SIGNATURES: [(&[u8], &str); 6] = [
     (&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 2], "MD2"),
 ];
 
-/// A certificate is too weak: which, and why.
+/// A message that names a weak certificate and its weakness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Weak(pub String);
 
@@ -43,33 +45,35 @@ impl fmt::Display for Weak {
 
 impl std::error::Error for Weak {}
 
-/// Why the signature on this certificate proves nothing. `None` for those that sign themselves, too.
+/// Returns a description if the certificate is signed with a broken hash function. Returns `None` for a
+/// self-issued certificate, whose signature is irrelevant to trust.
 pub fn signature(certificate: &Certificate<'_>) -> Option<Weak> {
     let (_, hash) = SIGNATURES.iter().find(|(id, _)| *id == certificate.signed_with)?;
     let title = certificate.title();
     (!certificate.is_self_issued()).then(|| Weak(format!("the certificate {title} is signed with {hash}")))
 }
 
-/// Why a signature by the key of this certificate proves nothing.
+/// Returns a description if the certificate has an RSA key that is too short.
 pub fn key(certificate: &Certificate<'_>) -> Option<Weak> {
     let bits = rsa_bits(certificate.public_key).filter(|bits| *bits < RSA_BITS)?;
     Some(Weak(format!("the certificate {} has an RSA key of {bits} bits", certificate.title())))
 }
 
-/// Length of an RSA key; `None` for other keys.
+/// Returns the length of an RSA public key in bits, or `None` for any other type of key.
 fn rsa_bits(public_key: &[u8]) -> Option<usize> {
     let mut info = Der(public_key).expect(SEQUENCE).ok()?.inside();
     if info.expect(SEQUENCE).ok()?.inside().expect(OID).ok()?.value != RSA {
         return None;
     }
-    // A bit string: the number of unused bits in front.
+    // The key is a `BIT STRING` (tag 3), whose first byte is the number of unused bits.
     let key = info.expect(0x03).ok()?.value.get(1..)?;
     let modulus = Der(key).expect(SEQUENCE).ok()?.inside().expect(INTEGER).ok()?.value;
     let digits: Vec<u8> = modulus.iter().copied().skip_while(|b| *b == 0).collect();
     Some(digits.len() * 8 - digits.first().map_or(0, |b| b.leading_zeros() as usize))
 }
 
-/// The same error, or the weak certificate behind it. `shown` are the peer's certificates.
+/// If `error` is a signature error and a weak certificate is involved, returns an error that names that
+/// certificate. Otherwise returns `error` unchanged. `shown` are the certificates that the peer sent.
 pub fn explain<'a>(
     error: Error,
     shown: impl Iterator<Item = &'a [u8]> + Clone,
@@ -87,6 +91,8 @@ pub fn explain<'a>(
     if !of_signature {
         return error;
     }
+    // Look for a weak signature in the peer's chain first. Then look for a short key, either in that chain or
+    // in a trusted CA that issued part of it.
     let read = |der: &'a [u8]| Certificate::read(der).ok();
     let chain = shown.clone().filter(|der| !trusted.iter().any(|known| known == der)).filter_map(read);
     let issues = |c: &Certificate<'_>| shown.clone().filter_map(read).any(|s| s.issuer == c.subject);

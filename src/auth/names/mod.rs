@@ -1,17 +1,22 @@
-//! From the name that somebody proved to the id that ACLs know.
+//! Maps an authenticated Kerberos principal or DIGEST-MD5 user to the ID that is used in ACLs.
+//!
+//! The `security.auth_to_local` rules apply only to principals of the *mapped realms*. If
+//! `kerberos.allowedRealms` is set, these are the realms that it lists. Otherwise they are the default realm
+//! and every realm that a rule's pattern names literally.
 //!
 //! # Invariants
 //!
-//! * Fails closed: a name of another shape, or of a realm that `kerberos.allowedRealms` lacks, is refused. Nothing that
-//!   the client asked to be called is ever looked at.
-//! * Rules map the names of the own realm, of realms that a rule writes out, and of realms that are listed. The id is
-//!   what ZooKeeper's `SaslServerCallbackHandler` makes of the same name with the same rules: short name, `/host` and
-//!   `@REALM` unless they are removed. ACLs store it.
-//! * Whoever no rule maps, users of every other trusted realm among them, has its full principal as its id, as in
-//!   ZooKeeper. Nothing is removed from it: a short name never crosses realms.
-//! * No principal gets the id `super`, whatever its rules and removals yield: that id belongs to the
-//!   DIGEST-MD5 user of this name alone, which ZooKeeper lets match every entry of scheme `sasl`.
-//! * [`NamePolicy::id_of`] and [`NamePolicy::explain`] are one computation.
+//! * A malformed name is refused, and so is a principal whose realm is missing from a non-empty
+//!   `kerberos.allowedRealms`. The authorization ID that the client requested is never used.
+//! * A mapped principal gets the same ID as from ZooKeeper's `SaslServerCallbackHandler`, because IDs are
+//!   stored in ACLs. The ID is the short name, followed by `/host` and `@REALM` unless the settings remove
+//!   them.
+//! * A principal that no rule maps keeps its full name as its ID, as in ZooKeeper. This includes all users of
+//!   other trusted realms. Neither host nor realm is removed, so such a user cannot be confused with a local
+//!   user of the same short name.
+//! * No principal is ever mapped to the ID `super`. ZooKeeper lets that ID match every `sasl` entry, so it is
+//!   reserved for the DIGEST-MD5 user of that name.
+//! * [`NamePolicy::id_of`] and [`NamePolicy::explain`] share one implementation, so they always agree.
 
 mod pattern;
 mod principal;
@@ -30,44 +35,46 @@ use crate::limits::PRINCIPAL_MAX;
 use rules::Rules;
 use std::fmt;
 
-/// The DIGEST-MD5 user whose id matches every entry of scheme `sasl` (`SASLAuthenticationProvider`).
+/// The name of the DIGEST-MD5 user whose ID matches every `sasl` entry, as in ZooKeeper's
+/// `SASLAuthenticationProvider`.
 pub const SUPER: &str = "super";
 
-/// Rules, realms, and what is removed from ids.
+/// The rules and settings that map authenticated names to IDs.
 #[derive(Clone, Debug)]
 pub struct NamePolicy {
     rules: Rules,
     default_realm: Option<String>,
-    /// Realms whose names the rules map.
+    /// The realms to which the rules apply.
     realms: Vec<String>,
-    /// Is every other realm refused?
+    /// Whether `kerberos.allowedRealms` is set. If it is, principals of all other realms are refused.
     listed: bool,
     remove_host: bool,
     remove_realm: bool,
 }
 
-/// What became of a name, step by step: `oxkeeper doctor map` prints it.
+/// A step-by-step account of how a principal was mapped, which `oxkeeper doctor map` prints.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Explanation {
-    /// The name as given.
+    /// The principal, as it was given.
     pub principal: String,
-    /// Realms whose names the rules map.
+    /// The realms to which the rules apply.
     pub mapped_realms: Vec<String>,
-    /// Each rule that was tried, as it was written, and what it made of the name.
+    /// The text and the outcome of each rule that was tried, in order.
     pub tried: Vec<(String, Tried)>,
-    /// The id, or why there is none.
+    /// The resulting ID, or the reason why the principal is refused.
     pub outcome: Result<String, Refusal>,
 }
 
 impl NamePolicy {
-    /// Resolves the settings. `default_realm` is that of krb5.conf.
+    /// Builds the policy from the settings. `default_realm` is the default realm from krb5.conf.
     ///
-    /// Rules map the names of `kerberos.allowedRealms`, and nobody else logs in; without it those of the default realm
-    /// and of the realms that the patterns of rules write out (`.*@OTHER\.REALM`).
+    /// If `kerberos.allowedRealms` is set, the rules apply to the realms that it lists, and all other realms
+    /// are refused. Otherwise the rules apply to the default realm and to each realm that a pattern names
+    /// literally, as in `.*@OTHER\.REALM`.
     ///
     /// # Errors
     ///
-    /// The first rule of `security.auth_to_local` that cannot be used.
+    /// Returns an error for the first invalid rule in `security.auth_to_local`.
     pub fn new(settings: &Auth, default_realm: Option<&str>) -> Result<NamePolicy, BadRules> {
         let rules = Rules::parse(&settings.auth_to_local)?;
         let listed = !settings.kerberos_allowed_realms.is_empty();
@@ -89,11 +96,11 @@ impl NamePolicy {
         })
     }
 
-    /// The id of whoever proved `name` by `mechanism`.
+    /// Returns the ID of a client that authenticated as `name` with `mechanism`.
     ///
     /// # Errors
     ///
-    /// A refusal with the name in it.
+    /// Returns a refusal that includes `name` if the name is not allowed.
     pub fn id(&self, mechanism: Mechanism, name: &str) -> Result<String, Refusal> {
         match mechanism {
             Mechanism::Gssapi => self.id_of(name),
@@ -101,47 +108,48 @@ impl NamePolicy {
         }
     }
 
-    /// The id of a full Kerberos principal.
+    /// Returns the ID of a full Kerberos principal.
     ///
     /// # Errors
     ///
-    /// NAME_SHAPE, NAME_REALM or NAME_NO_RULE.
+    /// Returns a refusal with the reason `NAME_SHAPE`, `NAME_REALM` or `NAME_NO_RULE`.
     pub fn id_of(&self, principal: &str) -> Result<String, Refusal> {
         self.walk(principal, |_, _| ()).map_err(|refusal| refusal.of(principal))
     }
 
-    /// The id of a DIGEST-MD5 user of the server's login section: the name as it is. A user whose name is
-    /// written like a principal is mapped like one, as in ZooKeeper.
+    /// Returns the ID of a DIGEST-MD5 user from the server's JAAS section, which is normally the user name
+    /// itself. As in ZooKeeper, a user name that contains `@` is mapped like a principal.
     ///
     /// # Errors
     ///
-    /// NAME_SHAPE; for names with a realm also NAME_REALM and NAME_NO_RULE.
+    /// Returns a refusal with the reason `NAME_SHAPE`. For a name with a realm, the reason can also be
+    /// `NAME_REALM` or `NAME_NO_RULE`.
     pub fn id_of_user(&self, user: &str) -> Result<String, Refusal> {
         if user.contains('@') {
             return self.id_of(user);
         }
         if user.is_empty() || user.len() > PRINCIPAL_MAX || user.chars().any(principal::is_control) {
-            return Err(Refusal::new(Reason::NameShape, "this cannot be a user's name").of(user));
+            return Err(Refusal::new(Reason::NameShape, "the user name is empty, is too long or contains a control character").of(user));
         }
         Ok(user.to_owned())
     }
 
-    /// The default realm, if there is one.
+    /// Returns the default realm, if there is one.
     pub fn default_realm(&self) -> Option<&str> {
         self.default_realm.as_deref()
     }
 
-    /// Realms whose names the rules map.
+    /// Returns the realms to which the rules apply.
     pub fn mapped_realms(&self) -> &[String] {
         &self.realms
     }
 
-    /// Do users of other realms log in, under their full principals?
+    /// Returns whether users of other realms may authenticate. Their ID is then their full principal.
     pub fn takes_other_realms(&self) -> bool {
         !self.listed
     }
 
-    /// The same as [`NamePolicy::id_of`], with every rule that was tried.
+    /// Like [`NamePolicy::id_of`], but also records every rule that was tried.
     pub fn explain(&self, principal: &str) -> Explanation {
         let mut tried = Vec::new();
         let outcome = self.walk(principal, |rule, became| tried.push((rule.to_owned(), became.clone())));
@@ -153,6 +161,8 @@ impl NamePolicy {
         }
     }
 
+    /// Maps the principal `text` to an ID, and calls `note` with the text and the outcome of each rule that
+    /// is tried.
     fn walk(&self, text: &str, mut note: impl FnMut(&str, &Tried)) -> Result<String, Refusal> {
         let name = Principal::parse(text).map_err(|bad| Refusal::new(Reason::NameShape, bad.to_string()))?;
         if !self.realms.contains(&name.realm) {
@@ -160,6 +170,8 @@ impl NamePolicy {
                 let listed = format!("kerberos.allowedRealms is {}", self.realms.join(","));
                 return Err(Refusal::new(Reason::NameRealm, listed));
             }
+            // The rules are skipped for this realm, so that a broad pattern cannot give one of its users the
+            // ID of a local user.
             return Ok(text.to_owned());
         }
         for rule in self.rules.iter() {
@@ -167,18 +179,20 @@ impl NamePolicy {
             note(&rule.text, &became);
             match became {
                 Tried::Short(short) => return self.id_text(short, &name),
-                // ZooKeeper, too, ends the search here, as if no rule had matched.
+                // Like ZooKeeper, stop here and treat the principal as if no rule had matched.
                 Tried::NotShort(text) if text.contains(['/', '@']) => break,
                 Tried::NotShort(text) => {
-                    let detail = format!("rule {} yields {text:?}, which is no name", rule.text);
+                    let detail = format!("rule {} produces {text:?}, which is not a valid name", rule.text);
                     return Err(Refusal::new(Reason::NameNoRule, detail));
                 }
                 Tried::OtherShape | Tried::OtherRealm | Tried::NoMatch(_) => {}
             }
         }
+        // No rule produced a short name, so the ID is the full principal.
         Ok(text.to_owned())
     }
 
+    /// Builds the ID by appending the host and the realm to the short name, unless the settings remove them.
     fn id_text(&self, short: String, name: &Principal) -> Result<String, Refusal> {
         let mut id = short;
         if let Some(instance) = name.instance.as_deref().filter(|_| !self.remove_host) {
@@ -191,7 +205,7 @@ impl NamePolicy {
         }
         if id == SUPER {
             let detail =
-                format!("its id would be {SUPER:?}, which is the DIGEST-MD5 user's of that name alone");
+                format!("its ID would be {SUPER:?}, which is reserved for the DIGEST-MD5 user of that name");
             return Err(Refusal::new(Reason::NameNoRule, detail));
         }
         Ok(id)
@@ -201,11 +215,11 @@ impl NamePolicy {
 impl fmt::Display for Tried {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Tried::OtherShape => f.write_str("is for names of another number of components"),
+            Tried::OtherShape => f.write_str("applies to principals with a different number of components"),
             Tried::OtherRealm => f.write_str("the realm is not the default realm"),
             Tried::NoMatch(base) => write!(f, "does not match {base:?}"),
             Tried::Short(short) => write!(f, "maps to {short:?}"),
-            Tried::NotShort(text) => write!(f, "yields {text:?}, which is no short name"),
+            Tried::NotShort(text) => write!(f, "produces {text:?}, which is not a valid short name"),
         }
     }
 }

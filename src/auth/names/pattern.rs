@@ -1,15 +1,17 @@
-//! Regular expressions of auth_to_local rules: Java's syntax, matched in linear time.
+//! Translates the regular expressions in `auth_to_local` rules from Java's syntax to that of the `regex`
+//! crate, which matches in linear time.
 //!
-//! Rules are written for Java's `Pattern`. What it and the `regex` crate understand alike is passed
-//! on; what they read differently is rewritten; what only Java knows (back references, look-around,
-//! possessive quantifiers, `\p`, `\B`, `\G`, `\Q`, `(?i)` and the other `(?` forms but `(?:`, sets within
-//! sets) is refused when the rules are read.
+//! Constructs that mean the same in both are passed through, and those that differ are rewritten. The
+//! following are rejected when the rules are parsed: backreferences, look-around, possessive quantifiers,
+//! `\p`, `\B`, `\G`, `\Q`, nested character classes, and every group that starts with `(?` except `(?:`. The
+//! last of these includes flags such as `(?i)`.
 //!
 //! # Invariants
 //!
-//! * A pattern that is taken matches a name exactly where Java's does. Names hold no line separators, so
-//!   that `.`, `$` and `\Z` mean the same. `\b` is the one of Java 19 and later: ASCII letters alone.
-//! * Compiled size is bounded by [`NAME_PATTERN_BYTES`].
+//! * An accepted pattern matches exactly the same names as it does in Java. Names never contain line
+//!   separators, so `.`, `$` and `\Z` behave identically. `\b` considers only ASCII word characters, as in
+//!   Java 19 and later.
+//! * The size of a compiled pattern is limited to [`NAME_PATTERN_BYTES`].
 
 use crate::limits::NAME_PATTERN_BYTES;
 use regex::{Regex, RegexBuilder};
@@ -17,17 +19,20 @@ use std::fmt::Write as _;
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// Why a pattern is not taken.
+/// A message that explains why a pattern or a replacement is rejected.
 type Bad = String;
 
+/// The contents of Java's `\d`, `\w` and `\s` classes. They are ASCII-only in Java, but would match Unicode
+/// characters in the `regex` crate.
 const DIGIT: &str = "0-9";
 const WORD: &str = "0-9A-Z_a-z";
 const SPACE: &str = r"\x09-\x0d\x20";
 
-/// Compiles a pattern of Java's syntax.
+/// Compiles a pattern written in Java's syntax. If `whole` is true, the pattern must match the entire input.
 pub(super) fn compile(java: &str, whole: bool) -> Result<Regex, Bad> {
     let inner = translate(java)?;
-    // The pattern alone must be one: no parenthesis of it may close ours.
+    // Compile the pattern on its own first. Otherwise an unbalanced pattern such as `a)(b` would become valid
+    // when it is wrapped in a group.
     build(&inner)?;
     if whole { build(&format!(r"\A(?:{inner})\z")) } else { build(&inner) }
 }
@@ -37,7 +42,7 @@ fn build(pattern: &str) -> Result<Regex, Bad> {
         RegexBuilder::new(pattern).size_limit(NAME_PATTERN_BYTES).dfa_size_limit(NAME_PATTERN_BYTES).build();
     limited.map_err(|e| match e {
         regex::Error::CompiledTooBig(_) => "the pattern is too large".to_owned(),
-        // The last line of the text says what is wrong; the lines before draw it.
+        // The last line of the message describes the problem. The earlier lines only point to its position.
         other => other.to_string().lines().last().unwrap_or_default().trim().to_owned(),
     })
 }
@@ -67,25 +72,27 @@ fn push(out: &mut String, parts: &[&str]) {
     parts.iter().for_each(|part| out.push_str(part));
 }
 
+/// Appends `c` to the pattern so that it matches only itself.
 fn literal(c: char, out: &mut String) {
     if c.is_alphanumeric() {
         out.push(c);
     } else {
-        // Whatever the character means elsewhere, so written it means itself.
+        // A hexadecimal escape is a literal in every context, both inside and outside a character class.
         let _ = write!(out, r"\x{{{:x}}}", u32::from(c));
     }
 }
 
-/// What stands behind a backslash.
+/// The meaning of a backslash escape.
 enum Escaped {
     Char(char),
-    /// A set of characters; true: all but these.
+    /// The contents of a character class, and whether the class is negated.
     Set(&'static str, bool),
     Assertion(&'static str),
 }
 
+/// Parses the escape that follows a backslash.
 fn escape(chars: &mut Peekable<Chars<'_>>) -> Result<Escaped, Bad> {
-    let c = chars.next().ok_or("a backslash ends the pattern")?;
+    let c = chars.next().ok_or("the pattern ends with a backslash")?;
     Ok(match c {
         'd' | 'D' => Escaped::Set(DIGIT, c == 'D'),
         'w' | 'W' => Escaped::Set(WORD, c == 'W'),
@@ -101,7 +108,7 @@ fn escape(chars: &mut Peekable<Chars<'_>>) -> Result<Escaped, Bad> {
         'e' => Escaped::Char('\u{1b}'),
         'x' => Escaped::Char(hex(chars, 2)?),
         'u' => Escaped::Char(hex(chars, 4)?),
-        _ if c.is_ascii_alphanumeric() => return Err(format!(r"\{c} is not supported here")),
+        _ if c.is_ascii_alphanumeric() => return Err(format!(r"\{c} is not supported")),
         other => Escaped::Char(other),
     })
 }
@@ -110,20 +117,22 @@ fn hex(chars: &mut Peekable<Chars<'_>>, digits: usize) -> Result<char, Bad> {
     let text: String = chars.by_ref().take(digits).collect();
     let whole = text.len() == digits && text.chars().all(|c| c.is_ascii_hexdigit());
     let number = whole.then(|| u32::from_str_radix(&text, 16).ok()).flatten();
-    number.and_then(char::from_u32).ok_or_else(|| "a malformed hexadecimal escape".to_owned())
+    number.and_then(char::from_u32).ok_or_else(|| "the pattern has a malformed hexadecimal escape".to_owned())
 }
 
+/// Translates the start of a group. The opening parenthesis has already been consumed.
 fn group(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
     out.push('(');
     if chars.next_if_eq(&'?').is_some() {
         if chars.next() != Some(':') {
-            return Err("of the forms (?...) only (?:...) is supported here".to_owned());
+            return Err("groups of the form (?...) are not supported, except for (?:...)".to_owned());
         }
         out.push_str("?:");
     }
     Ok(())
 }
 
+/// Translates the quantifier that starts with `first`.
 fn quantifier(first: char, chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
     if first == '{' {
         let inside: String = chars.by_ref().take_while(|c| *c != '}').collect();
@@ -132,36 +141,41 @@ fn quantifier(first: char, chars: &mut Peekable<Chars<'_>>, out: &mut String) ->
         let number =
             |text: &str| !text.is_empty() && text.len() <= 4 && text.chars().all(|c| c.is_ascii_digit());
         if !number(low) || numbers.next().is_some_and(|high| !high.is_empty() && !number(high)) {
-            return Err("a malformed repetition {n,m}".to_owned());
+            return Err("the pattern has a malformed {n,m} quantifier".to_owned());
         }
         push(out, &["{", &inside, "}"]);
     } else {
         out.push(first);
     }
+    // A trailing `?` makes the quantifier lazy in both syntaxes.
     if chars.next_if_eq(&'?').is_some() {
         out.push('?');
     }
+    // The `regex` crate would read a possessive quantifier such as `a*+` as a nested repetition, which
+    // matches differently.
     match chars.peek() {
-        Some('+') => Err("possessive quantifiers are not supported here".to_owned()),
-        Some('*' | '?' | '{') => Err("a quantifier of a quantifier".to_owned()),
+        Some('+') => Err("possessive quantifiers are not supported".to_owned()),
+        Some('*' | '?' | '{') => Err("a quantifier directly follows another quantifier".to_owned()),
         _ => Ok(()),
     }
 }
 
-/// One member of a set.
+/// An item in a character class: a single character, or a predefined class such as `\d`.
 enum Member {
     Char(char),
     Set(&'static str),
 }
 
+/// Translates a character class. The opening bracket has already been consumed.
 fn set(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
     out.push('[');
     if chars.next_if_eq(&'^').is_some() {
         out.push('^');
     }
+    // A `]` in the first position is a literal character, not the end of the class.
     let mut first = true;
     loop {
-        let item = match chars.next().ok_or("a set without its closing bracket")? {
+        let item = match chars.next().ok_or("a character class has no closing bracket")? {
             ']' if !first => break,
             c => member(c, chars)?,
         };
@@ -173,12 +187,13 @@ fn set(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
                 continue;
             }
         }
+        // A `-` forms a range unless it is the last character in the class.
         let mut ahead = chars.clone();
         if ahead.next() == Some('-') && !matches!(ahead.peek(), None | Some(']')) {
             chars.next();
-            let c = chars.next().ok_or("a set without its closing bracket")?;
+            let c = chars.next().ok_or("a character class has no closing bracket")?;
             let Member::Char(high) = member(c, chars)? else {
-                return Err("a range that ends in a set".to_owned());
+                return Err("a range in a character class must end with a single character".to_owned());
             };
             out.push('-');
             literal(high, out);
@@ -190,19 +205,19 @@ fn set(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
 
 fn member(c: char, chars: &mut Peekable<Chars<'_>>) -> Result<Member, Bad> {
     match c {
-        '[' => Err("sets within sets are not supported here".to_owned()),
-        '&' if chars.peek() == Some(&'&') => Err("&& in sets is not supported here".to_owned()),
+        '[' => Err("nested character classes are not supported".to_owned()),
+        '&' if chars.peek() == Some(&'&') => Err("&& is not supported in a character class".to_owned()),
         '\\' => match escape(chars)? {
             Escaped::Char(c) => Ok(Member::Char(c)),
             Escaped::Set(set, false) => Ok(Member::Set(set)),
-            Escaped::Set(_, true) => Err(r"\D, \S and \W in sets are not supported here".to_owned()),
-            Escaped::Assertion(_) => Err("an assertion in a set".to_owned()),
+            Escaped::Set(_, true) => Err(r"\D, \S and \W are not supported in a character class".to_owned()),
+            Escaped::Assertion(_) => Err("anchors and word boundaries are not allowed in a character class".to_owned()),
         },
         other => Ok(Member::Char(other)),
     }
 }
 
-/// What a match is replaced by: `Matcher.appendReplacement`'s syntax.
+/// A parsed replacement string, in the syntax of Java's `Matcher.appendReplacement`.
 #[derive(Clone, Debug)]
 pub(super) struct Replacement(Vec<Piece>);
 
@@ -213,15 +228,15 @@ enum Piece {
 }
 
 impl Replacement {
-    /// Reads the text for a pattern with `groups` groups. What Java finds wrong only when it is used is
-    /// refused here, too.
+    /// Parses the replacement for a pattern that has `groups` capture groups. Errors that Java would report
+    /// only when the replacement is applied are reported here.
     pub(super) fn parse(text: &str, groups: usize) -> Result<Replacement, Bad> {
         let mut pieces = vec![];
         let mut plain = String::new();
         let mut chars = text.chars().peekable();
         while let Some(c) = chars.next() {
             match c {
-                '\\' => plain.push(chars.next().ok_or("a backslash ends the replacement")?),
+                '\\' => plain.push(chars.next().ok_or("the replacement ends with a backslash")?),
                 '$' => {
                     pieces.push(Piece::Text(std::mem::take(&mut plain)));
                     pieces.push(Piece::Group(group_number(&mut chars, groups)?));
@@ -242,8 +257,11 @@ impl Replacement {
         }
     }
 
-    /// Replaces the first match in `base`, or all of them, as Java's `Matcher` walks over them (an empty
-    /// match directly behind another one counts). `None` when the result is longer than `limit` bytes.
+    /// Replaces the first match of `from` in `base`, or every match if `all` is true. Returns `None` if the
+    /// result is longer than `limit` bytes.
+    ///
+    /// Unlike `Regex::replace_all`, and like Java's `Matcher`, this also replaces an empty match that
+    /// directly follows another match.
     pub(super) fn replace(&self, base: &str, from: &Regex, all: bool, limit: usize) -> Option<String> {
         let mut out = String::with_capacity(base.len());
         let (mut copied, mut at) = (0, 0);
@@ -255,6 +273,7 @@ impl Replacement {
                 return None;
             }
             copied = whole.end();
+            // After an empty match, advance by one character so that the same position does not match again.
             let step = base.get(copied..)?.chars().next().map_or(1, char::len_utf8);
             at = if whole.is_empty() { copied + step } else { copied };
             if !all {
@@ -266,16 +285,17 @@ impl Replacement {
     }
 }
 
-/// The number behind `$`: as many digits as there are groups for, at least one.
+/// Parses the group number after a `$`. As in Java, the first digit is always consumed, and further digits
+/// only while they form the number of an existing group.
 fn group_number(chars: &mut Peekable<Chars<'_>>, groups: usize) -> Result<usize, Bad> {
     let digit = |c: &char| c.to_digit(10).map(|d| d as usize);
-    let mut number = chars.peek().and_then(digit).ok_or("a $ without a group's number")?;
+    let mut number = chars.peek().and_then(digit).ok_or("a $ in the replacement is not followed by a group number")?;
     chars.next();
     while let Some(longer) = chars.peek().and_then(digit).map(|d| number * 10 + d).filter(|n| *n <= groups) {
         chars.next();
         number = longer;
     }
-    if number <= groups { Ok(number) } else { Err(format!("there is no group {number}")) }
+    if number <= groups { Ok(number) } else { Err(format!("the replacement refers to group {number}, which the pattern does not have")) }
 }
 
 #[cfg(test)]

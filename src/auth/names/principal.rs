@@ -1,44 +1,46 @@
-//! The shape of Kerberos names: `primary@REALM` or `primary/instance@REALM`.
+//! Parses Kerberos principals of the form `primary@REALM` or `primary/instance@REALM`.
 //!
 //! # Invariants
 //!
-//! * One text is one name. Where libkrb5 writes an escape, a component holds a separator or a control
-//!   character, and the same text could be read as another name by somebody who does not know escapes
-//!   (ZooKeeper's `KerberosName` does not): such names are refused.
-//! * Total; linear in a text bounded by [`PRINCIPAL_MAX`].
+//! * Each accepted string denotes exactly one principal. libkrb5 uses a backslash escape when a component
+//!   contains a separator or a control character. ZooKeeper's `KerberosName` does not understand escapes and
+//!   could read such a string as a different principal, so names with escapes are rejected.
+//! * Parsing never panics and takes linear time. The input is limited to [`PRINCIPAL_MAX`] bytes.
 
 use crate::limits::PRINCIPAL_MAX;
 use std::fmt;
 
-/// A name of one or two components with a realm; no part is empty.
+/// A Kerberos principal with one or two components and a realm, none of which is empty.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Principal {
-    /// First component.
+    /// The first component: the name of the user or service.
     pub primary: String,
-    /// Second component: the host, for services.
+    /// The second component, which is the host in a service principal.
     pub instance: Option<String>,
-    /// Realm. Its case counts.
+    /// The realm. It is case-sensitive.
     pub realm: String,
 }
 
-/// Why a text is no name of that shape.
+/// The reason why a string is not a valid [`Principal`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BadShape {
-    /// Longer than [`PRINCIPAL_MAX`] bytes.
+    /// The name is longer than [`PRINCIPAL_MAX`] bytes.
     TooLong,
     /// There is no realm.
     NoRealm,
-    /// The realm holds a separator.
+    /// The realm contains `@` or `/`.
     BadRealm,
     /// There are more than two components.
     TooManyComponents,
     /// A component or the realm is empty.
     Empty,
-    /// A backslash: a component that holds `/`, `@`, a backslash or a control character.
+    /// The name contains a backslash, which escapes a `/`, an `@`, a backslash or a control character in a
+    /// component.
     Escape,
-    /// A control character or a line separator.
+    /// The name contains a control character or a line separator.
     Control,
-    /// Bytes that were no UTF-8: a replacement character stands for them, and other names would look alike.
+    /// The name contains U+FFFD, which is substituted for invalid UTF-8. Different principals could therefore
+    /// have produced the same string.
     NotText,
 }
 
@@ -47,27 +49,27 @@ impl fmt::Display for BadShape {
         f.write_str(match self {
             BadShape::TooLong => "the name is too long",
             BadShape::NoRealm => "the name has no realm",
-            BadShape::BadRealm => "the realm holds a separator",
+            BadShape::BadRealm => "the realm contains @ or /",
             BadShape::TooManyComponents => "the name has more than two components",
             BadShape::Empty => "a part of the name is empty",
-            BadShape::Escape => "a component of the name holds an escaped character",
-            BadShape::Control => "the name holds a control character",
-            BadShape::NotText => "the name is not UTF-8",
+            BadShape::Escape => "a component of the name contains an escaped character",
+            BadShape::Control => "the name contains a control character",
+            BadShape::NotText => "the name is not valid UTF-8",
         })
     }
 }
 
-/// Characters that end a line somewhere, or are shown as none.
+/// Returns whether `c` is a control character or a Unicode line or paragraph separator.
 pub(super) fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}' | '\u{2029}')
 }
 
 impl Principal {
-    /// Reads a full name.
+    /// Parses a full principal, including its realm.
     ///
     /// # Errors
     ///
-    /// [`BadShape`] says what is wrong with it.
+    /// Returns an error that describes what is wrong with the name.
     pub fn parse(text: &str) -> Result<Principal, BadShape> {
         if text.len() > PRINCIPAL_MAX {
             return Err(BadShape::TooLong);
@@ -101,7 +103,8 @@ impl Principal {
         })
     }
 
-    /// Realm, primary and instance, as the numbers `$0` to `$2` of a rule mean them.
+    /// Returns the realm, the primary and the instance if there is one. A rule refers to them as `$0`, `$1`
+    /// and `$2`.
     pub(super) fn parts(&self) -> Vec<&str> {
         let named = [self.realm.as_str(), self.primary.as_str()];
         named.into_iter().chain(self.instance.as_deref()).collect()
@@ -118,14 +121,16 @@ impl fmt::Display for Principal {
     }
 }
 
-/// May an ACL's entry of scheme `sasl` hold this id? The reference takes whatever its name parser
-/// takes: any text without `@`, or at most two components and one realm, parts possibly empty.
+/// Returns whether `id` may be used in a `sasl` ACL entry.
+///
+/// This follows ZooKeeper's name parser, which is more lenient than [`Principal::parse`]. It accepts any
+/// string without `@`, and otherwise up to two components and one realm, any of which may be empty.
 pub(in crate::auth) fn valid_acl_id(id: &str) -> bool {
     let Some((name, realm)) = id.split_once('@') else { return true };
     name.matches('/').count() <= 1 && !realm.contains(['@', '/'])
 }
 
-/// The first component and the realm of an id of scheme `sasl`.
+/// Returns the first component and the realm of a `sasl` ID.
 pub(in crate::auth) fn short_and_realm(id: &str) -> (&str, Option<&str>) {
     let (name, realm) = match id.split_once('@') {
         Some((name, realm)) => (name, Some(realm)),

@@ -1,4 +1,4 @@
-//! `security.auth_to_local`: rules from a Kerberos name to a short name.
+//! Parses and applies the `security.auth_to_local` rules, which map a Kerberos principal to a short name.
 //!
 //! ```text
 //! RULE:[2:$1@$0](nn@EXAMPLE\.COM)s/.*/hdfs/
@@ -6,14 +6,19 @@
 //! DEFAULT
 //! ```
 //!
-//! The syntax is that of MIT's krb5.conf as ZooKeeper's `KerberosName` reads it, with the suffixes `/L`
-//! and `/U` (lower and upper case) of Hadoop and Kafka.
+//! A rule has the form `RULE:[n:format](pattern)s/from/to/`, in which the pattern and the substitution are
+//! optional. It applies to principals with `n` components. The format builds a string from the realm (`$0`)
+//! and the components (`$1` and `$2`). If that string matches the pattern, the substitution turns it into the
+//! short name.
+//!
+//! This is the syntax of MIT's krb5.conf as ZooKeeper's `KerberosName` reads it. The suffixes `/L` and `/U`
+//! from Hadoop and Kafka, which convert the result to lower or upper case, are also supported.
 //!
 //! # Invariants
 //!
-//! * A rule that could only fail when it is used is refused when it is read.
-//! * Total; the text is bounded by [`AUTH_TO_LOCAL_BYTES`] and [`AUTH_TO_LOCAL_RULES`], every result by
-//!   [`PRINCIPAL_MAX`].
+//! * A rule that would fail whenever it is applied is rejected when it is parsed.
+//! * No input causes a panic. The rules are limited by [`AUTH_TO_LOCAL_BYTES`] and [`AUTH_TO_LOCAL_RULES`],
+//!   and each result by [`PRINCIPAL_MAX`].
 
 use super::pattern::{Replacement, compile};
 use super::principal::Principal;
@@ -21,14 +26,15 @@ use crate::limits::{AUTH_TO_LOCAL_BYTES, AUTH_TO_LOCAL_RULES, PRINCIPAL_MAX, QUO
 use regex::Regex;
 use std::fmt;
 
-/// Why the rules are not taken.
+/// An error in `security.auth_to_local`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BadRules {
-    /// Number of the rule, from 1.
+    /// The position of the invalid rule, counting from 1.
     pub number: usize,
-    /// Its text, and what follows where its end is not clear.
+    /// An excerpt that starts at the invalid rule. It may include later rules, because the end of an invalid
+    /// rule is not known.
     pub rule: String,
-    /// What is wrong with it.
+    /// A description of the problem.
     pub what: String,
 }
 
@@ -40,32 +46,36 @@ impl fmt::Display for BadRules {
 
 impl std::error::Error for BadRules {}
 
-/// The list, in its order.
+/// The rules, in the order in which they are tried.
 #[derive(Clone, Debug)]
 pub(super) struct Rules(Vec<Rule>);
 
-/// One rule.
+/// A single `auth_to_local` rule.
 #[derive(Clone, Debug)]
 pub(super) struct Rule {
-    /// As it was written.
+    /// The rule as it appears in the configuration.
     pub text: String,
     kind: Kind,
 }
 
 #[derive(Clone, Debug)]
 enum Kind {
-    /// The first component of names of the default realm.
+    /// `DEFAULT`, which maps a principal of the default realm to its first component.
     Default,
     Map(Box<Map>),
 }
 
+/// The parts of a `RULE:[n:format](pattern)s/from/to/` rule.
 #[derive(Clone, Debug)]
 struct Map {
+    /// The number of components that a principal must have.
     components: u32,
     format: Vec<Piece>,
+    /// The pattern that the formatted name must match in full.
     accepts: Option<Regex>,
-    /// The realm that the pattern ends in, where it is written out.
+    /// The realm at the end of the pattern, if the pattern names one literally.
     realm: Option<String>,
+    /// The pattern to replace, its replacement, and whether to replace every match (the `g` flag).
     change: Option<(Regex, Replacement, bool)>,
     case: Option<Case>,
 }
@@ -73,6 +83,7 @@ struct Map {
 #[derive(Clone, Debug)]
 enum Piece {
     Text(String),
+    /// A `$n` reference to the realm or a component.
     Part(usize),
 }
 
@@ -82,23 +93,24 @@ enum Case {
     Upper,
 }
 
-/// What a rule made of a name.
+/// The outcome of applying a rule to a principal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Tried {
-    /// It is for names of another number of components.
+    /// The rule applies to principals with a different number of components.
     OtherShape,
-    /// It is DEFAULT, and the realm is not the default realm.
+    /// The rule is `DEFAULT`, and the principal is not in the default realm.
     OtherRealm,
-    /// Its pattern does not match this text, which its format made of the name.
+    /// The rule's pattern does not match. Contains the string that the rule's format produced.
     NoMatch(String),
-    /// It applies; this is the short name.
+    /// The rule applies and produces this short name.
     Short(String),
-    /// It applies and yields this text, which is no short name: the search ends here, as in ZooKeeper.
+    /// The rule applies, but its result is not a valid short name. As in ZooKeeper, no further rules are
+    /// tried.
     NotShort(String),
 }
 
 impl Rules {
-    /// Reads the whole text.
+    /// Parses the value of `security.auth_to_local`.
     pub(super) fn parse(text: &str) -> Result<Rules, BadRules> {
         let mut rules = Vec::new();
         let mut rest = text.trim_matches(|c| c <= ' ');
@@ -112,7 +124,7 @@ impl Rules {
         }
         while !rest.is_empty() {
             if rules.len() == AUTH_TO_LOCAL_RULES {
-                return Err(bad(rules.len(), rest, format!("more than {AUTH_TO_LOCAL_RULES} rules")));
+                return Err(bad(rules.len(), rest, format!("there are more than {AUTH_TO_LOCAL_RULES} rules")));
             }
             rest = rest.trim_start_matches([' ', '\t', '\n', '\u{b}', '\u{c}', '\r']);
             let (rule, behind) = one(rest).map_err(|what| bad(rules.len(), rest, what))?;
@@ -126,7 +138,7 @@ impl Rules {
         self.0.iter()
     }
 
-    /// Realms that patterns of rules write out.
+    /// Returns the realms that the rules' patterns name literally.
     pub(super) fn realms(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|rule| match &rule.kind {
             Kind::Default => None,
@@ -135,21 +147,23 @@ impl Rules {
     }
 }
 
-/// The text up to `end`, which is not part of it.
+/// Splits `text` at the first `end`, and returns the parts before and after it.
 fn until(text: &str, end: char) -> Option<(&str, &str)> {
     text.split_once(end)
 }
 
+/// Parses the rule at the start of `text`, and returns it with the remaining text.
 fn one(text: &str) -> Result<(Rule, &str), String> {
     if let Some(rest) = text.strip_prefix("DEFAULT") {
         let rest = suffix(rest).1;
         return Ok((Rule { text: "DEFAULT".to_owned(), kind: Kind::Default }, rest));
     }
-    let rest = text.strip_prefix("RULE:[").ok_or("neither RULE:[n:format] nor DEFAULT")?;
-    let (number, rest) = until(rest, ':').ok_or("no colon behind the number of components")?;
+    let rest = text.strip_prefix("RULE:[").ok_or("expected RULE:[n:format] or DEFAULT")?;
+    let (number, rest) = until(rest, ':').ok_or("expected a colon after the number of components")?;
     let components = number.parse::<i32>().ok().filter(|_| number.chars().all(|c| c.is_ascii_digit()));
-    let components = components.ok_or("the number of components is no number")?.unsigned_abs();
+    let components = components.ok_or("the number of components is not a valid number")?.unsigned_abs();
     let (format, rest) = until(rest, ']').ok_or("the format has no closing bracket")?;
+    // As in ZooKeeper, the pattern ends at the first closing parenthesis, so it cannot contain groups.
     let (accepts, rest) = match rest.strip_prefix('(') {
         Some(inside) => {
             let (pattern, rest) = until(inside, ')').ok_or("the pattern has no closing parenthesis")?;
@@ -159,7 +173,7 @@ fn one(text: &str) -> Result<(Rule, &str), String> {
     };
     let (change, rest) = match rest.strip_prefix("s/") {
         Some(inside) => {
-            let (from, rest) = until(inside, '/').ok_or("s/ is not followed by pattern/replacement/")?;
+            let (from, rest) = until(inside, '/').ok_or("expected pattern/replacement/ after s/")?;
             let (to, rest) = until(rest, '/').ok_or("the replacement has no closing slash")?;
             let all = rest.starts_with('g');
             (Some((from, to, all)), rest.strip_prefix('g').unwrap_or(rest))
@@ -185,7 +199,8 @@ fn substitution(from: &str, to: &str, all: bool) -> Result<(Regex, Replacement, 
     Ok((from, to, all))
 }
 
-/// `/L` or `/U`; Hadoop takes the letter without the slash, too.
+/// Parses an optional `/L` or `/U` suffix, and returns it with the remaining text. The slash may be omitted,
+/// as in Hadoop.
 fn suffix(rest: &str) -> (Option<Case>, &str) {
     let behind = rest.strip_prefix('/').unwrap_or(rest);
     match behind.chars().next() {
@@ -195,8 +210,10 @@ fn suffix(rest: &str) -> (Option<Case>, &str) {
     }
 }
 
-/// The format: text and `$n`. A rule for a number of components that no name has is never used, and
-/// its numbers are not judged.
+/// Parses a rule's format, which consists of literal text and `$n` references.
+///
+/// A rule for a number of components other than 1 or 2 never applies, so its references are not checked
+/// against that number.
 fn pieces(format: &str, components: u32) -> Result<Vec<Piece>, String> {
     let mut pieces = Vec::new();
     let mut rest = format;
@@ -206,7 +223,7 @@ fn pieces(format: &str, components: u32) -> Result<Vec<Piece>, String> {
         let (digits, after) = behind.split_at(end);
         let part = digits.parse::<u32>().ok().filter(|n| *n <= components || !(1..=2).contains(&components));
         let part =
-            part.ok_or_else(|| format!("${digits} is no part of a name of {components} components"))?;
+            part.ok_or_else(|| format!("${digits} is not a valid reference for a principal with {components} component(s)"))?;
         pieces.push(Piece::Part(part as usize));
         rest = after;
     }
@@ -214,7 +231,8 @@ fn pieces(format: &str, components: u32) -> Result<Vec<Piece>, String> {
     Ok(pieces)
 }
 
-/// The realm that a pattern ends in, if it is written out: `.*@OTHER\.REALM` names OTHER.REALM.
+/// Returns the realm at the end of a pattern, if the pattern names one literally. For example,
+/// `.*@OTHER\.REALM` names `OTHER.REALM`.
 fn realm_of(pattern: &str) -> Option<String> {
     let pattern = pattern.strip_suffix('$').unwrap_or(pattern);
     let (_, realm) = pattern.rsplit_once('@')?;
@@ -224,7 +242,7 @@ fn realm_of(pattern: &str) -> Option<String> {
 }
 
 impl Rule {
-    /// Tries the rule on a name.
+    /// Applies the rule to a principal.
     pub(super) fn apply(&self, name: &Principal, default_realm: Option<&str>) -> Tried {
         let result = match &self.kind {
             Kind::Default if default_realm == Some(name.realm.as_str()) => name.primary.clone(),
@@ -244,6 +262,7 @@ impl Rule {
 
 impl Map {
     fn apply(&self, parts: &[&str]) -> Result<String, Tried> {
+        // `parts` contains the realm in addition to the components.
         if parts.len() != self.components as usize + 1 {
             return Err(Tried::OtherShape);
         }

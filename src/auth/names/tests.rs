@@ -1,4 +1,4 @@
-//! Policies of names: ids, realms, refusals, explanations.
+//! Tests of `NamePolicy`: the resulting IDs, the handling of realms, refusals and explanations.
 
 use super::*;
 
@@ -29,7 +29,7 @@ fn ids_keep_host_and_realm_unless_they_are_removed() {
     assert_eq!(of(true, false), "hdfs@R.COM");
     assert_eq!(of(false, true), "hdfs/hadoop.r.com");
     assert_eq!(of(true, true), "hdfs");
-    // A rule changes the short name alone.
+    // A rule changes only the short name, not the host or the realm.
     let mapped = policy(r"RULE:[2:$1@$0](nn@R\.COM)s/.*/hdfs/ DEFAULT");
     assert_eq!(mapped.id_of("nn/h1@R.COM").unwrap(), "hdfs/h1@R.COM");
 }
@@ -69,12 +69,12 @@ fn a_short_name_never_crosses_realms() {
         let settings = Auth { kerberos_remove_realm_from_principal: true, ..auth(rules) };
         NamePolicy::new(&settings, Some("R.COM")).unwrap()
     };
-    // A rule for whatever realm means the own one.
+    // A rule that does not name a realm literally applies only to the default realm.
     for wide in ["RULE:[1:$1]", "RULE:[1:$1@$0](.*@.*)s/@.*//", "RULE:[1:$1](bob)s/.*/hdfs/ DEFAULT"] {
         assert_eq!(bare(wide).id_of("bob@OTHER.REALM").unwrap(), "bob@OTHER.REALM", "{wide}");
     }
     let named = bare(r"RULE:[1:$1@$0](.*@OTHER\.REALM)s/@.*// DEFAULT");
-    assert_eq!(named.id_of("bob@OTHER.REALM").unwrap(), "bob", "the rule says so of this very realm");
+    assert_eq!(named.id_of("bob@OTHER.REALM").unwrap(), "bob", "the rule names this realm explicitly");
     assert_eq!(named.id_of("bob@THIRD.REALM").unwrap(), "bob@THIRD.REALM");
 }
 

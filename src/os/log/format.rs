@@ -1,8 +1,9 @@
-//! A line of the log, as text, for journald, or as JSON.
+//! Formats log events as plain text or for journald. The JSON format is provided by `tracing_subscriber`.
 //!
 //! # Invariants
 //!
-//! * A line holds no control character but its end, whatever an event's texts hold.
+//! * Control characters in an event are escaped. A line contains none except its final newline and the tabs
+//!   between the fields of an audit record.
 
 use std::fmt;
 
@@ -15,27 +16,30 @@ use crate::os::clock;
 use crate::types::java::java_iso8601;
 use crate::types::text::escape;
 
-/// How lines look.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// Time, level, module, message, fields.
+    /// Plain text with the time, level, module, message and fields.
     Text,
-    /// As text without the time, and with journald's level in front.
+    /// Like text, but with a journald priority prefix instead of the time.
     Journal,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
 impl Format {
-    /// Is standard error a socket of journald (`JOURNAL_STREAM` is device:inode of it)?
+    /// Returns whether standard error is connected to journald. systemd sets `JOURNAL_STREAM` to the
+    /// `device:inode` of that connection.
     pub fn journal_is_listening() -> bool {
         let Ok(stream) = std::env::var("JOURNAL_STREAM") else { return false };
+        // The variable is inherited even if standard error has been redirected, so its presence alone is not
+        // enough.
         rustix::fs::fstat(std::io::stderr())
             .is_ok_and(|stat| stream == format!("{}:{}", stat.st_dev, stat.st_ino))
     }
 }
 
-/// syslog's number of a level, as journald reads it.
+/// Returns the syslog priority for a level, which journald reads from the start of each line.
 fn priority(level: Level) -> u8 {
     match level {
         Level::ERROR => 3,
@@ -72,12 +76,14 @@ where
     }
 }
 
-/// Target of audit records, whose fields stand between tabs: other tabs are escaped in them.
+/// The `tracing` target of audit records. Their fields are separated by tabs, so tabs are passed through.
+/// Tabs within a field have already been escaped.
 const AUDIT: &str = "audit";
 
-/// Escapes control characters on their way.
+/// A writer that escapes control characters.
 struct Clean<'a, 'w> {
     line: &'a mut Writer<'w>,
+    /// Whether tabs are passed through instead of being escaped.
     tabs: bool,
 }
 

@@ -1,11 +1,13 @@
-//! Turns the log level that an operator wrote into filter directives.
+//! Converts the configured log level into `tracing` filter directives.
 //!
-//! `tracing` reads every word that it does not know as the name of a module, and then logs that module alone. A
-//! level such as `WARNING` would therefore silence the server. No text is passed to it before it was checked here.
+//! `tracing` interprets any word that it does not recognize as a module name, and then logs only that module.
+//! A level such as `WARNING` would therefore silence the server. To prevent that, the text is validated here
+//! before anything is passed to `tracing`.
 //!
 //! # Invariants
 //!
-//! * Every text yields a filter with a default level, and that level is `off` only if the text says so.
+//! * Every input produces a filter with a default level, and that level is `off` only if the input asks for
+//!   it.
 
 use std::fmt;
 
@@ -14,7 +16,8 @@ use tracing_subscriber::filter::{Directive, LevelFilter};
 
 use crate::config::finding::clip;
 
-/// The names of log4j, logback, syslog and `java.util.logging`. The digits are those of `tracing`.
+/// The level names used by log4j, logback, syslog and `java.util.logging`, and the numeric levels of
+/// `tracing`.
 const NAMES: [(LevelFilter, &[&str]); 6] = [
     (LevelFilter::OFF, &["off", "none", "0"]),
     (
@@ -27,10 +30,11 @@ const NAMES: [(LevelFilter, &[&str]); 6] = [
     (LevelFilter::TRACE, &["trace", "all", "finer", "finest", "5"]),
 ];
 
-/// Appenders of ZooKeeper's logging files. log4j lists them after the level, as in `INFO,CONSOLE`.
+/// The appender names in ZooKeeper's logging configuration, which are ignored. log4j lists them after the
+/// level, as in `INFO,CONSOLE`.
 const APPENDERS: [&str; 3] = ["console", "rollingfile", "tracefile"];
 
-/// The root of all modules that log.
+/// The crate name, with which the log target of every module starts.
 const CRATE: &str = env!("CARGO_CRATE_NAME");
 
 /// A part of a log level that was not understood. The server logs it and continues.
@@ -47,20 +51,21 @@ impl fmt::Display for LevelWarning {
         match self {
             LevelWarning::UnknownLevel { word, used } => write!(
                 f,
-                "{:?} is not a log level, so {used} is used; write error, warn, info, debug or trace",
+                "{:?} is not a log level, so {used} is used; valid levels are error, warn, info, debug \
+                 and trace",
                 clip(word)
             ),
             LevelWarning::UnknownTarget(target) => write!(
                 f,
-                "the log level for {:?} is ignored because the server has no such module; \
-                 write a pair such as {CRATE}::kerberos=debug",
+                "the log level for {:?} is ignored because the server has no such module; use the form \
+                 {CRATE}::kerberos=debug",
                 clip(target)
             ),
         }
     }
 }
 
-/// A default level, and levels for single modules.
+/// A default log level, and levels for individual modules.
 #[derive(Debug, Clone)]
 pub struct LogLevel {
     default: LevelFilter,
@@ -69,19 +74,22 @@ pub struct LogLevel {
 }
 
 impl LogLevel {
-    /// Reads a level and `target=level` pairs, separated by commas. The default level is `info`.
+    /// Parses a comma-separated list of a level and `target=level` pairs. If the list has no level, the
+    /// default is `info`.
     pub fn parse(text: &str) -> Self {
         let mut level = LogLevel { default: LevelFilter::INFO, targets: Vec::new(), warnings: Vec::new() };
         let mut unknown = Vec::new();
-        // Properties files and container variables keep trailing comments and quotes in the value.
+        // Values from properties files and container environment variables may still include quotes or a
+        // trailing comment.
         let text = text.split_once('#').map_or(text, |(before, _)| before);
         for part in text.split(',').map(trim).filter(|part| !part.is_empty()) {
-            // A filter on the fields of a span has an equals sign of its own: `target[span{field=value}]`.
+            // The `=` in a span filter such as `target[span{field=value}]` does not introduce a level.
             if let Some((target, word)) = part.rsplit_once('=').filter(|_| !part.ends_with(']')) {
                 level.add_target(trim(target), trim(word));
             } else if let Some(named) = by_name(part) {
                 level.default = named;
             } else if is_target(part) {
+                // As in `tracing`, a target without a level enables all of its events.
                 level.add_target(part, "trace");
             } else if !APPENDERS.iter().any(|name| name.eq_ignore_ascii_case(part)) {
                 unknown.push(part.to_owned());
@@ -92,7 +100,7 @@ impl LogLevel {
         level
     }
 
-    /// The parts of the text that were not understood.
+    /// Returns warnings about the parts of the text that were not understood.
     pub fn warnings(&self) -> &[LevelWarning] {
         &self.warnings
     }
@@ -122,12 +130,12 @@ fn trim(text: &str) -> &str {
 
 fn by_name(word: &str) -> Option<LevelFilter> {
     let word = word.to_ascii_lowercase();
-    // syslog.h writes LOG_WARNING.
+    // Also accept the names from `syslog.h`, such as `LOG_WARNING`.
     let word = word.strip_prefix("log_").unwrap_or(&word);
     NAMES.iter().find(|(_, names)| names.contains(&word)).map(|(level, _)| *level)
 }
 
-/// Whether the text names one of the server's modules, or a span.
+/// Returns whether `text` names one of the server's modules or a span.
 fn is_target(text: &str) -> bool {
     text.starts_with(CRATE) || text.starts_with('[')
 }

@@ -1,17 +1,17 @@
-//! The server's log: levels, formats, standard error or a rolling file.
+//! The server's diagnostic log, which is written to standard error or to a rotating file.
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | `format` | a line as people, journald or machines read it |
-//! | `level` | the names of levels, and levels for single modules |
-//! | `sink` | the thread that writes lines |
-//! | `rolling` | files that end at a size, of which a few are kept |
+//! | `format` | formats events as plain text or for journald |
+//! | `level` | parses the log level, including levels for individual modules |
+//! | `sink` | queues lines and writes them on a background thread |
+//! | `rolling` | rotates the log file by size |
 //!
 //! # Invariants
 //!
-//! * No thread of the server ever waits for its log: lines go to a bounded queue, and
-//!   what does not fit is counted and the count logged.
-//! * One event is one line; control characters in texts of clients are escaped.
+//! * Logging never blocks a server thread on I/O. Lines go into a bounded queue. If the queue is full they
+//!   are dropped, and the number of dropped lines is logged later.
+//! * Each event is exactly one line. Control characters, which may come from clients, are escaped.
 
 mod format;
 mod level;
@@ -34,34 +34,35 @@ use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use sink::Queue;
 
-/// How to log.
+/// The logging configuration.
 #[derive(Debug, Clone)]
 pub struct LogOptions {
     /// Which events are logged.
     pub level: LogLevel,
-    /// `None`: journald's if standard error is its socket, text otherwise.
+    /// The line format. If `None`, the journal format is used when the log goes to journald, and the text
+    /// format otherwise.
     pub format: Option<Format>,
-    /// Into files instead of standard error.
+    /// The file to log to, or `None` for standard error.
     pub file: Option<LogFile>,
 }
 
-/// A rolling log file.
+/// The settings for a rotating log file.
 #[derive(Debug, Clone)]
 pub struct LogFile {
-    /// The newest file; older ones are `<path>.1`, `<path>.2`, …
+    /// The path of the current file. Older files are named `<path>.1`, `<path>.2` and so on.
     pub path: PathBuf,
-    /// Size at which a new one is begun, bytes.
+    /// The size in bytes at which the file is rotated.
     pub max_bytes: u64,
-    /// Older files that are kept.
+    /// The number of older files to keep.
     pub keep: u32,
 }
 
-/// Why there is no log.
+/// An error from setting up or reconfiguring the log.
 #[derive(Debug)]
 pub enum LogError {
     /// The file cannot be opened.
     File(PathBuf, io::Error),
-    /// No thread could be started, or another log is installed.
+    /// The writer thread could not be started, or the `tracing` subscriber could not be installed or updated.
     System(String),
 }
 
@@ -69,14 +70,15 @@ impl fmt::Display for LogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LogError::File(path, e) => {
-                write!(f, "the log file {} cannot be opened: {e}; give another --log-file", path.display())
+                write!(f, "cannot open the log file {}: {e}; choose a different path with --log-file", path.display())
             }
-            LogError::System(why) => write!(f, "the log cannot be started: {why}"),
+            LogError::System(why) => write!(f, "cannot set up logging: {why}"),
         }
     }
 }
 
-/// Keeps the log running; [`LogGuard::flush`] it before the process ends.
+/// A handle to the installed log. Drop it or call [`LogGuard::flush`] before the process exits, or queued
+/// lines are lost.
 #[derive(Debug)]
 #[must_use = "lines that were not flushed are lost at exit"]
 pub struct LogGuard {
@@ -85,18 +87,18 @@ pub struct LogGuard {
 }
 
 impl LogGuard {
-    /// Changes the level of the running log.
+    /// Changes the log level at run time.
     ///
     /// # Errors
     ///
-    /// The log is no longer installed.
+    /// Returns an error if the subscriber no longer exists.
     pub fn set_level(&self, level: &LogLevel) -> Result<(), LogError> {
         self.filter.reload(level.filter()).map_err(|e| LogError::System(e.to_string()))?;
         report(level);
         Ok(())
     }
 
-    /// Waits until everything logged so far is written, but not for long.
+    /// Waits up to one second for all queued lines to be written.
     pub fn flush(&self) {
         self.queue.flush(Duration::from_secs(1));
     }
@@ -108,7 +110,7 @@ impl Drop for LogGuard {
     }
 }
 
-/// Installs the log of this process, and a panic hook that writes past it.
+/// Installs the global logger, and a panic hook that writes directly to standard error.
 ///
 /// # Errors
 ///
@@ -136,6 +138,7 @@ pub fn install(options: &LogOptions) -> Result<LogGuard, LogError> {
     };
     installed.map_err(|e| LogError::System(e.to_string()))?;
     std::panic::set_hook(Box::new(panicked(format, Arc::clone(&queue))));
+    // Problems with the log level can only be reported now that the logger is installed.
     report(&options.level);
     Ok(LogGuard { queue, filter: handle })
 }
@@ -146,16 +149,18 @@ fn report(level: &LogLevel) {
     }
 }
 
-/// A panic is a bug: said on standard error, behind what was logged before it.
+/// Returns a panic hook that flushes the log and then reports the panic on standard error, so that the report
+/// follows the lines that led up to it.
 fn panicked(format: Format, queue: Arc<Queue>) -> impl Fn(&std::panic::PanicHookInfo<'_>) {
     move |info| {
         queue.flush(Duration::from_millis(200));
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("unnamed").to_owned();
+        // journald reads the prefix `<2>` as the priority "critical".
         let mark = if format == Format::Journal { "<2>" } else { "" };
         let trace = std::backtrace::Backtrace::capture();
         let info = info.to_string();
         let info = crate::types::text::escape_lines(&info);
-        eprintln!("{mark}FATAL: bug: thread {name} panicked: {info}; the server ends\n{trace}");
+        eprintln!("{mark}FATAL: bug: thread {name} panicked: {info}; the server is exiting\n{trace}");
     }
 }

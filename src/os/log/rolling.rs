@@ -1,15 +1,16 @@
-//! A log file that is begun anew at a size; a few older ones are kept.
+//! A log file that is rotated when it reaches a maximum size. A configurable number of older files is kept.
 //!
 //! # Invariants
 //!
-//! * A file ends with a whole line.
-//! * A file that was there before is appended to, never emptied.
+//! * A line is never split across two files.
+//! * Opening an existing file appends to it and does not truncate it.
 
 use std::fs::{File, OpenOptions, rename};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-/// The files `path`, `path.1`, … `path.<keep>`, newest first.
+/// A rotating log file. The current file is `path`, and the older ones are `path.1` (the newest) to
+/// `path.<keep>`.
 #[derive(Debug)]
 pub struct Rolling {
     path: PathBuf,
@@ -20,25 +21,27 @@ pub struct Rolling {
 }
 
 impl Rolling {
-    /// Opens or creates `path`.
+    /// Opens the file at `path` for appending, and creates it if necessary.
     ///
     /// # Errors
     ///
-    /// The file cannot be opened for appending.
+    /// Returns an error if the file cannot be opened.
     pub fn open(path: &Path, max_bytes: u64, keep: u32) -> io::Result<Rolling> {
         let file = open(path)?;
         let size = file.metadata()?.len();
         Ok(Rolling { path: path.to_owned(), file, size, max_bytes: max_bytes.max(1), keep })
     }
 
-    /// Appends whole lines; begins a new file before one that would pass the size.
+    /// Appends complete lines. The file is rotated before any line that would make it exceed the maximum
+    /// size.
     ///
     /// # Errors
     ///
-    /// The disk; what was not written is lost.
+    /// Returns an error if writing or rotating fails. The remaining lines are not written.
     pub fn append(&mut self, lines: &[u8]) -> io::Result<()> {
         for line in lines.split_inclusive(|b| *b == b'\n') {
             let length = line.len() as u64;
+            // A line that is longer than the maximum size is still written, to a file of its own.
             if self.size > 0 && self.size + length > self.max_bytes {
                 self.roll()?;
             }
@@ -49,8 +52,9 @@ impl Rolling {
     }
 
     fn roll(&mut self) -> io::Result<()> {
+        // Rename the oldest file first, so that each rename frees the name for the next one.
         for n in (1..self.keep).rev() {
-            let _ = rename(self.numbered(n), self.numbered(n + 1)); // not every number exists
+            let _ = rename(self.numbered(n), self.numbered(n + 1)); // The file may not exist yet.
         }
         if self.keep > 0 {
             rename(&self.path, self.numbered(1))?;

@@ -1,10 +1,10 @@
-//! The thread that writes the log, and the bounded queue before it.
+//! The background thread that writes the log, and the bounded queue that feeds it.
 //!
 //! # Invariants
 //!
-//! * At most [`LOG_QUEUE`] bytes wait; lines beyond are dropped, counted, and the count
-//!   is logged as soon as there is room.
-//! * A target that fails is left at that: logging never ends the server.
+//! * The queue holds at most [`LOG_QUEUE`] bytes. Lines that do not fit are dropped, and their number is
+//!   logged after the next batch.
+//! * Write errors are ignored, so a logging failure never stops the server.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -19,20 +19,24 @@ use crate::types::text::escape_lines;
 #[derive(Debug, Default)]
 struct State {
     lines: String,
+    /// The number of lines that were dropped since the writer thread last took a batch.
     lost: u64,
+    /// Whether the writer thread is still writing a batch that it has taken from the queue.
     writing: bool,
 }
 
-/// Lines on their way to the log.
+/// The log lines that are waiting to be written.
 #[derive(Debug, Default)]
 pub struct Queue {
     state: Mutex<State>,
+    /// Wakes the writer thread when the queue is no longer empty.
     filled: Condvar,
+    /// Wakes the callers of `flush` when everything has been written.
     emptied: Condvar,
 }
 
 impl Queue {
-    /// A writer of one line.
+    /// Returns a writer for one log event.
     pub fn line(self: &Arc<Self>) -> Line {
         Line(Arc::clone(self))
     }
@@ -43,20 +47,21 @@ impl Queue {
             state.lost += 1;
             return;
         }
+        // The writer thread sleeps only while the queue is empty, so only the first line needs to wake it.
         if state.lines.is_empty() {
             self.filled.notify_one();
         }
         state.lines.push_str(line);
     }
 
-    /// Everything that waits, and how many lines were lost before.
+    /// Removes and returns the queued lines and the number of dropped lines.
     #[cfg(test)]
     pub(super) fn take(&self) -> (String, u64) {
         let mut state = self.state.lock();
         (std::mem::take(&mut state.lines), std::mem::take(&mut state.lost))
     }
 
-    /// Waits until nothing waits, at most for `patience`.
+    /// Waits until all queued lines have been written, but no longer than `patience`.
     pub fn flush(&self, patience: Duration) {
         let deadline = Instant::now() + patience;
         let mut state = self.state.lock();
@@ -65,6 +70,8 @@ impl Queue {
         {}
     }
 
+    /// Marks the previous batch as written, and blocks until there are more lines. Returns them and the
+    /// number of dropped lines.
     fn next(&self) -> (String, u64) {
         let mut state = self.state.lock();
         state.writing = false;
@@ -77,13 +84,14 @@ impl Queue {
     }
 }
 
-/// Takes the text of one event.
+/// A writer that adds the text of one event to the queue.
 #[derive(Debug)]
 pub struct Line(Arc<Queue>);
 
 impl Write for Line {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        // The JSON format escapes only what JSON requires, which leaves C1 controls and the Unicode separators.
+        // The JSON formatter escapes only what JSON requires, so C1 control characters and Unicode line
+        // separators must be escaped here.
         self.0.push(&escape_lines(&String::from_utf8_lossy(bytes)));
         Ok(bytes.len())
     }
@@ -93,7 +101,8 @@ impl Write for Line {
     }
 }
 
-/// Starts the thread; without a file it writes to standard error.
+/// Starts the writer thread and returns its queue. The thread writes to `file`, or to standard error if that
+/// is `None`.
 pub fn start(mut file: Option<Rolling>) -> io::Result<Arc<Queue>> {
     let queue = Arc::new(Queue::default());
     let lines = Arc::clone(&queue);
@@ -102,7 +111,8 @@ pub fn start(mut file: Option<Rolling>) -> io::Result<Arc<Queue>> {
             let (text, lost) = lines.next();
             let _ = write_out(file.as_mut(), text.as_bytes());
             if lost > 0 {
-                let note = format!("WARN  os::log: {lost} lines were lost: the log was written too slowly\n");
+                let note = format!("WARN  os::log: {lost} log lines were dropped because they could not be written \
+                     fast enough\n");
                 let _ = write_out(file.as_mut(), note.as_bytes());
             }
         }

@@ -1,13 +1,15 @@
-//! Java key stores (`JKS`): our own reader of the format of `sun.security.provider.JavaKeyStore`.
+//! A parser for Java key stores (JKS), the format of `sun.security.provider.JavaKeyStore`.
 //!
-//! The file: magic, version, number of entries; each entry with its kind, alias, date and
-//! certificates, a key also with its bytes, which are the key XORed with a chain of SHA-1 hashes
-//! of the password; at the end a SHA-1 hash over password and file.
+//! A file starts with a magic number, a version and the number of entries. Each entry has a type, an alias, a
+//! date and its certificates. A key entry also has the private key, XORed with a key stream of chained SHA-1
+//! hashes of the password. The file ends with a SHA-1 hash over the password and everything that precedes the
+//! hash.
 //!
 //! # Invariants
 //!
-//! * Nothing is looked at before the hash at the end is right for the password.
-//! * Counts are bounded by [`TLS_STORE_ENTRIES`] and lengths by the file before memory is taken.
+//! * [`parse`] verifies the trailing hash before it parses anything else.
+//! * Counts are checked against [`TLS_STORE_ENTRIES`], and lengths against the file size, before memory is
+//!   allocated.
 
 use sha1::{Digest as _, Sha1};
 use zeroize::Zeroizing;
@@ -17,28 +19,28 @@ use crate::config::Secret;
 use crate::limits::TLS_STORE_ENTRIES;
 use crate::types::der::{Der, OCTET_STRING, SEQUENCE};
 
-/// What the file starts with.
+/// The magic number at the start of a JKS file.
 pub const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
-/// What a JCEKS file starts with.
+/// The magic number at the start of a JCEKS file.
 pub const JCEKS_MAGIC: [u8; 4] = [0xce, 0xce, 0xce, 0xce];
 
-/// Words that Java mixes into the hash.
+/// A fixed string that Java includes in the trailing hash.
 const WHITENER: &[u8] = b"Mighty Aphrodite";
-/// Length of a SHA-1 hash.
+/// The length of a SHA-1 hash, in bytes.
 const HASH: usize = 20;
 
 const KEY_ENTRY: u32 = 1;
 const TRUSTED_ENTRY: u32 = 2;
 
-/// Reads a JKS file.
+/// Parses a JKS file.
 ///
 /// # Errors
 ///
-/// [`BadStore::Password`] when the hash is not right for the password, which is also how a damaged
-/// file looks.
+/// Returns [`BadStore::Password`] if the trailing hash does not match. A corrupt file cannot be distinguished
+/// from a wrong password, so it causes the same error.
 pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     let (body, hash) =
-        bytes.split_last_chunk::<HASH>().ok_or(BadStore::Malformed("is too short for a JKS file"))?;
+        bytes.split_last_chunk::<HASH>().ok_or(BadStore::Malformed("is too short to be a JKS file"))?;
     let password = in_utf16(password);
     let mut hasher = Sha1::new();
     hasher.update(&*password);
@@ -50,32 +52,34 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     entries(body, &password)
 }
 
-/// Reads what stands in front of the hash at the end (for the fuzzers: no input of theirs has the right hash).
+/// Parses a JKS file without its trailing hash. This exists for fuzzing, because generated input would never
+/// pass the hash check.
 ///
 /// # Errors
 ///
-/// As [`parse`], but for the hash.
+/// The same as for [`parse`], except that the trailing hash is not checked.
 pub fn unsealed(body: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     entries(body, &in_utf16(password))
 }
 
-/// Entries of a file whose hash was checked.
+/// Parses the part of the file that precedes the trailing hash. `password` is encoded as UTF-16.
 fn entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
     let mut reader = Reader(body);
     if reader.take(4)? != MAGIC {
-        return Err(BadStore::Malformed("is no JKS file"));
+        return Err(BadStore::Malformed("is not a JKS file"));
     }
     let version = reader.u32()?;
     if !(1..=2).contains(&version) {
         return Err(BadStore::Malformed("is a JKS file of an unknown version"));
     }
+    // Entries and the certificates in their chains count towards the same limit.
     let mut budget = TLS_STORE_ENTRIES;
     let count = bounded(reader.u32()?, &mut budget)?;
     let mut found = Entries::default();
     for _ in 0..count {
         let kind = reader.u32()?;
-        reader.text()?; // the alias
-        reader.take(8)?; // the date
+        reader.text()?; // Skip the alias.
+        reader.take(8)?; // Skip the creation date.
         match kind {
             KEY_ENTRY => {
                 let key = unlock(reader.block()?, password)?;
@@ -90,41 +94,45 @@ fn entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
                 found.keys.push(KeyEntry { key, chain: chain_from(own.clone(), others) });
             }
             TRUSTED_ENTRY => found.trusted.push(reader.certificate(version)?.to_vec()),
-            _ => return Err(BadStore::Malformed("is a JKS file with an entry of an unknown kind")),
+            _ => return Err(BadStore::Malformed("is a JKS file with an entry of an unknown type")),
         }
     }
     if reader.0.is_empty() {
         Ok(found)
     } else {
-        Err(BadStore::Malformed("is a JKS file with bytes left over"))
+        Err(BadStore::Malformed("is a JKS file with unexpected bytes after the last entry"))
     }
 }
 
-/// Takes `n` entries off the budget.
+/// Subtracts `n` from the number of entries that are still allowed, and returns `n`.
 fn bounded(n: u32, budget: &mut usize) -> Result<usize, BadStore> {
     let n = usize::try_from(n).map_err(|_| BadStore::TooLarge)?;
     *budget = budget.checked_sub(n).ok_or(BadStore::TooLarge)?;
     Ok(n)
 }
 
-/// The password as Java hashes it.
+/// Encodes the password as big-endian UTF-16, which is the form that Java hashes.
 fn in_utf16(password: &Secret) -> Zeroizing<Vec<u8>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(password.reveal().len() * 2));
     bytes.extend(password.reveal().encode_utf16().flat_map(u16::to_be_bytes));
     bytes
 }
 
-/// Decrypts a key: salt, the key XORed with hashes of password and salt, a hash of the key.
+/// Decrypts a private key. The encrypted data consists of a salt, the key XORed with a key stream, and a hash
+/// of the password and the plaintext key.
 fn unlock(sealed: &[u8], password: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
-    let bad = |_| BadStore::Malformed("has a key that is no EncryptedPrivateKeyInfo");
+    let bad = |_| BadStore::Malformed("has a private key that is not a valid EncryptedPrivateKeyInfo");
     let mut outer = Der(sealed).expect(SEQUENCE).map_err(bad)?.inside();
+    // Skip the algorithm identifier.
     outer.expect(SEQUENCE).map_err(bad)?;
     let sealed = outer.expect(OCTET_STRING).map_err(bad)?.value;
     let (salt, rest) =
-        sealed.split_first_chunk::<HASH>().ok_or(BadStore::Malformed("has a key that is cut off"))?;
+        sealed.split_first_chunk::<HASH>().ok_or(BadStore::Malformed("has a truncated private key"))?;
     let (text, check) =
-        rest.split_last_chunk::<HASH>().ok_or(BadStore::Malformed("has a key that is cut off"))?;
+        rest.split_last_chunk::<HASH>().ok_or(BadStore::Malformed("has a truncated private key"))?;
     let mut key = Zeroizing::new(Vec::with_capacity(text.len()));
+    // Each block of the key stream is the hash of the password and the previous block, starting from the
+    // salt.
     let mut hash = *salt;
     for block in text.chunks(HASH) {
         let mut hasher = Sha1::new();
@@ -136,16 +144,17 @@ fn unlock(sealed: &[u8], password: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore
     let mut hasher = Sha1::new();
     hasher.update(password);
     hasher.update(&*key);
-    // The store's password is the key's, too: ZooKeeper knows no other.
+    // The key must have the same password as the store, because ZooKeeper has no separate setting for it.
     if hasher.finalize().as_slice() == check { Ok(key) } else { Err(BadStore::Password) }
 }
 
+/// A cursor over the remaining bytes of the file. Integers are big-endian.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn take(&mut self, n: usize) -> Result<&'a [u8], BadStore> {
         let (taken, rest) =
-            self.0.split_at_checked(n).ok_or(BadStore::Malformed("is a JKS file that is cut off"))?;
+            self.0.split_at_checked(n).ok_or(BadStore::Malformed("is a truncated JKS file"))?;
         self.0 = rest;
         Ok(taken)
     }
@@ -154,17 +163,20 @@ impl<'a> Reader<'a> {
         Ok(self.take(4)?.iter().fold(0, |n, b| n << 8 | u32::from(*b)))
     }
 
+    /// Reads a string with a 16-bit length prefix.
     fn text(&mut self) -> Result<&'a [u8], BadStore> {
         let length = self.take(2)?.iter().fold(0, |n, b| n << 8 | usize::from(*b));
         self.take(length)
     }
 
+    /// Reads a byte array with a 32-bit length prefix.
     fn block(&mut self) -> Result<&'a [u8], BadStore> {
         let length = usize::try_from(self.u32()?).map_err(|_| BadStore::TooLarge)?;
         self.take(length)
     }
 
     fn certificate(&mut self, version: u32) -> Result<&'a [u8], BadStore> {
+        // Version 2 of the format stores the type of each certificate before its bytes.
         if version == 2 && self.text()? != b"X.509" {
             return Err(BadStore::Malformed("has a certificate that is not X.509"));
         }
@@ -177,7 +189,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Seals `body` as Java does.
+    /// Appends the trailing hash to `body`, as Java does.
     fn sealed(body: &[u8], password: &str) -> Vec<u8> {
         let mut hasher = Sha1::new();
         hasher.update(&*in_utf16(&Secret::new(password)));

@@ -1,17 +1,19 @@
-//! Key and trust stores: what is in a file, whatever its format.
+//! Reads key stores and trust stores into a representation that is independent of the file format.
 //!
-//! | module | |
+//! | module | format |
 //! |---|---|
-//! | [`pem`] | PEM text, encrypted keys too |
-//! | [`pkcs12`] | PKCS#12, old encryptions too |
+//! | [`pem`] | PEM, including encrypted keys |
+//! | [`pkcs12`] | PKCS#12, including legacy encryption algorithms |
 //! | [`jks`] | Java key stores |
+//!
+//! As in ZooKeeper, the format is taken from the store's `type` setting or, if that is not set, from the file
+//! extension. As in Java 9 and later, a store that is declared as JKS may actually be PKCS#12, and vice
+//! versa.
 //!
 //! # Invariants
 //!
-//! * Files are bounded before they are read, entries before they are kept.
-//! * Keys are wiped from memory when they are dropped. Passwords are [`Secret`]s.
-//! * The format is told by the `type` key, else by the extension, as in ZooKeeper; what the
-//!   extension calls JKS may be PKCS#12 and the other way round, as in Java since 9.
+//! * The size of a file and the number of its entries are limited.
+//! * Private keys are zeroed in memory when they are dropped, and passwords are held in [`Secret`]s.
 
 pub mod jks;
 pub mod pem;
@@ -29,11 +31,11 @@ use crate::config::Secret;
 use crate::config::settings::{Store, StoreKind};
 use crate::limits::{TLS_PASSWORD_BYTES, TLS_STORE_BYTES};
 
-/// A private key with its certificates.
+/// A private key with its certificate chain.
 pub struct KeyEntry {
-    /// PKCS#8, or what the file had.
+    /// The DER-encoded private key, normally in PKCS#8 format.
     pub key: Zeroizing<Vec<u8>>,
-    /// DER of the own certificate and of those that lead towards an authority.
+    /// The DER-encoded certificate for the key, followed by any intermediate certificates.
     pub chain: Vec<Vec<u8>>,
 }
 
@@ -43,94 +45,98 @@ impl std::fmt::Debug for KeyEntry {
     }
 }
 
-/// What a store holds.
+/// The contents of a store.
 #[derive(Debug, Default)]
 pub struct Entries {
-    /// Keys, in the order of the file.
+    /// The private keys, in the order in which they appear in the file.
     pub keys: Vec<KeyEntry>,
-    /// DER of trusted certificates.
+    /// The DER-encoded trusted certificates.
     pub trusted: Vec<Vec<u8>>,
 }
 
-/// Why bytes are no usable store. The text names no secret.
+/// The reason why a store cannot be parsed. The messages never contain a secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BadStore {
-    /// It does not open with this password.
+    /// The password is wrong.
     Password,
-    /// It is not of the format; the text says in what.
+    /// The file is not valid in its format. Contains a description of the problem.
     Malformed(&'static str),
-    /// More than [`crate::limits::TLS_STORE_ENTRIES`] entries, or a key stretched beyond
-    /// [`crate::limits::TLS_KEY_ITERATIONS`].
+    /// The store has more than [`crate::limits::TLS_STORE_ENTRIES`] entries, or its key derivation needs more
+    /// than [`crate::limits::TLS_KEY_ITERATIONS`] iterations.
     TooLarge,
-    /// It cannot be read here, for this reason and with this cure.
+    /// The format or encryption is not supported. Contains a description of the problem and the remedy.
     Unsupported(&'static str, &'static str),
 }
 
 impl BadStore {
-    /// With the file that it is about.
+    /// Converts this into an error that names `file`.
     pub fn at(self, file: &Path) -> TlsError {
         match self {
             BadStore::Password => TlsError::file(
                 file,
-                "does not open with the password that is configured",
-                "check the password keys of this store; a file named by passwordPath wins over the password key",
+                "cannot be opened with the configured password",
+                "check this store's password and passwordPath settings; if both are set, passwordPath \
+                 is used",
             ),
             BadStore::Malformed(what) => {
-                TlsError::file(file, what, "check that the file is whole and of the type that is configured")
+                TlsError::file(file, what, "check that the file is complete and matches the configured store type")
             }
             BadStore::TooLarge => TlsError::file(
                 file,
-                "has more entries, or a longer key stretching, than any real store",
-                "keep only the certificates that are needed",
+                "has too many entries, or its key derivation uses too many iterations",
+                "recreate the store with only the required certificates and the default iteration count",
             ),
             BadStore::Unsupported(what, cure) => TlsError::file(file, what, cure),
         }
     }
 }
 
-/// Reads a file that must not be larger than `most` bytes.
+/// Reads a file of at most `most` bytes into a buffer that is zeroed when dropped.
 ///
 /// # Errors
 ///
-/// The file is named with the cause.
+/// Returns an error if the file cannot be read or is too large.
 pub fn read_bounded(file: &Path, most: usize) -> Result<Zeroizing<Vec<u8>>, TlsError> {
     let cannot = |e: std::io::Error| {
         TlsError::file(
             file,
             format!("cannot be read: {e}"),
-            "check the path and that the server's user may read it",
+            "check the path, and that the user running the server can read the file",
         )
     };
     let opened = std::fs::File::open(file).map_err(cannot)?;
     let mut bytes = Zeroizing::new(Vec::new());
+    // Read one byte more than the limit to detect a file that exceeds it.
     let taken = opened.take(most as u64 + 1).read_to_end(&mut bytes).map_err(cannot)?;
     if taken > most {
         let what = format!("is larger than {most} bytes");
-        return Err(TlsError::file(file, what, "name the right file; no real one is that large"));
+        return Err(TlsError::file(file, what, "check that the path points to the right file"));
     }
     Ok(bytes)
 }
 
-/// The password of a store: the text of `passwordPath` without one line end and byte-order mark, else `password`.
+/// Returns the password of a store. If `passwordPath` is set, this is the content of that file without a
+/// byte-order mark and without one trailing line ending. Otherwise it is the `password` setting.
 ///
 /// # Errors
 ///
-/// The password file cannot be read or is no UTF-8.
+/// Returns an error if the password file cannot be read or is not valid UTF-8.
 pub fn password_of(store: &Store) -> Result<Secret, TlsError> {
     let Some(path) = &store.password_path else { return Ok(store.password.clone()) };
     let bytes = read_bounded(path, TLS_PASSWORD_BYTES)?;
     let text = std::str::from_utf8(&bytes)
-        .map_err(|_| TlsError::file(path, "is no UTF-8 text", "write the password as one line of UTF-8"))?;
+        .map_err(|_| TlsError::file(path, "is not valid UTF-8", "write the password as one line of UTF-8"))?;
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let line = text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n'));
     Ok(Secret::new(line.unwrap_or(text)))
 }
 
-/// The format of a store: the configured one, else by the extension.
+/// Returns the configured format of a store or, if none is configured, the format that its file extension
+/// implies.
 ///
 /// # Errors
 ///
-/// Neither is there, or the format is BCFKS.
+/// Returns an error if the format cannot be determined or is BCFKS.
 pub fn kind_of(store: &Store, file: &Path) -> Result<StoreKind, TlsError> {
     let name = file.to_string_lossy().to_ascii_lowercase();
     let by_name = [
@@ -144,23 +150,23 @@ pub fn kind_of(store: &Store, file: &Path) -> Result<StoreKind, TlsError> {
     match found {
         Some(StoreKind::Bcfks) => Err(TlsError::file(
             file,
-            "is a BCFKS store, a format of the Bouncy Castle library for Java, which cannot be read here",
-            "convert it: keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12",
+            "is a BCFKS store (a format of the Bouncy Castle library for Java), which is not supported",
+            "convert it with keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12",
         )),
         Some(kind) => Ok(kind),
         None => Err(TlsError::file(
             file,
-            "has no extension that tells its format",
-            "name it .jks, .pem or .p12, or set the type key to JKS, PEM or PKCS12",
+            "has no recognized extension, so its format is unknown",
+            "rename it to end in .jks, .pem or .p12, or set the store's type setting to JKS, PEM or PKCS12",
         )),
     }
 }
 
-/// Reads the store that a configuration names.
+/// Reads the store in `file`, using the format and password from the settings in `store`.
 ///
 /// # Errors
 ///
-/// The file is named with the cause and the cure.
+/// Returns an error if the store or its password file cannot be read, or if the store cannot be parsed.
 pub fn load(store: &Store, file: &Path) -> Result<Entries, TlsError> {
     let kind = kind_of(store, file)?;
     let bytes = read_bounded(file, TLS_STORE_BYTES)?;
@@ -171,58 +177,64 @@ pub fn load(store: &Store, file: &Path) -> Result<Entries, TlsError> {
     })
 }
 
-/// What editors leave in a password file. Like ZooKeeper we take off one line end and nothing else, since a password
-/// may end with a blank; so this is told once the store did not open.
+/// Returns an error that points at the password file `from` if the password is empty or has whitespace around
+/// it, as editors often leave.
+///
+/// Like ZooKeeper, the server removes only one trailing line ending, because a password may really end in a
+/// space. Whitespace is therefore reported only after the password has failed to open the store.
 fn stray_text(from: &Path, password: &Secret, store: &Path) -> Option<TlsError> {
     let text = password.reveal();
     let what = match text.trim().len() {
-        0 => "has no password in it",
+        0 => "contains no password",
         length if length < text.len() => {
-            "has blanks or empty lines around the password, which count as part of it"
+            "has spaces or empty lines around the password, which are treated as part of it"
         }
         _ => return None,
     };
-    let what = format!("{what}, and {} does not open", store.display());
-    Some(TlsError::file(from, what, "write the password alone, on one line"))
+    let what = format!("{what}, and {} cannot be opened", store.display());
+    Some(TlsError::file(from, what, "write only the password to this file, on a single line"))
 }
 
-/// Is it text of Base64 alone? No store is: its first bytes are no letters.
+/// Returns whether `bytes` consist only of Base64 characters and whitespace. This is never true of a binary
+/// store.
 fn is_base64(bytes: &[u8]) -> bool {
     let known = |b: &u8| b.is_ascii_alphanumeric() || b.is_ascii_whitespace() || b"+/=".contains(b);
     !bytes.is_empty() && bytes.iter().all(known)
 }
 
-/// Reads a store out of bytes.
+/// Parses the contents of a store.
 ///
 /// # Errors
 ///
-/// Why it is none.
+/// Returns an error if the password is wrong, or if the store is malformed, too large or in an unsupported
+/// format.
 pub fn parse(kind: StoreKind, bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
+    // JKS and PKCS#12 are distinguished by content, whichever of the two was configured.
     match kind {
         StoreKind::Pem => pem::parse(bytes, password),
         StoreKind::Bcfks => Err(BadStore::Unsupported("is a BCFKS store", "convert it to PKCS12")),
         StoreKind::Jks | StoreKind::Pkcs12 if bytes.starts_with(&jks::JCEKS_MAGIC) => {
             Err(BadStore::Unsupported(
-                "is a JCEKS store, which cannot be read here",
-                "convert it: keytool -importkeystore -srcstoretype JCEKS -deststoretype PKCS12",
+                "is a JCEKS store, which is not supported",
+                "convert it with keytool -importkeystore -srcstoretype JCEKS -deststoretype PKCS12",
             ))
         }
         StoreKind::Jks | StoreKind::Pkcs12 if FIPS && bytes.starts_with(&jks::MAGIC) => {
             Err(BadStore::Unsupported(
-                "is a JKS store, protected by SHA-1, which the FIPS build does not take",
-                "convert it: keytool -importkeystore -srcstoretype JKS -deststoretype PKCS12",
+                "is a JKS store, which the FIPS build does not support because JKS relies on SHA-1",
+                "convert it with keytool -importkeystore -srcstoretype JKS -deststoretype PKCS12",
             ))
         }
         StoreKind::Jks | StoreKind::Pkcs12 if bytes.starts_with(&jks::MAGIC) => jks::parse(bytes, password),
         StoreKind::Jks | StoreKind::Pkcs12 if is_base64(bytes) => {
-            Err(BadStore::Unsupported("is Base64 text with a store in it", "decode it: base64 -d FILE"))
+            Err(BadStore::Unsupported("is Base64 text with a store in it", "decode it with base64 -d FILE"))
         }
         StoreKind::Jks | StoreKind::Pkcs12 => pkcs12::parse(bytes, password),
     }
 }
 
-/// Puts certificates in order: the own one, then each issuer that is there. The root is left
-/// out: peers have their own.
+/// Builds a certificate chain that starts with `own` and continues with each successive issuer found in
+/// `others`. The root certificate is omitted, because peers must already have it in their trust store.
 pub(super) fn chain_from(own: Vec<u8>, others: &[Vec<u8>]) -> Vec<Vec<u8>> {
     let mut chain = vec![own];
     while chain.len() <= others.len() {

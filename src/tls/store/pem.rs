@@ -1,14 +1,15 @@
-//! PEM stores: certificates and one private key in one text.
+//! Parses PEM stores, which contain certificates and optionally a private key.
 //!
-//! Files come from many tools and editors: byte-order marks, carriage returns, indented or endless lines and
-//! sections without a line end between them are read as what they say. What is no PEM is named.
+//! PEM files come from many tools and editors, so the parser tolerates byte-order marks, carriage returns,
+//! indentation, overlong lines, and sections with no line break between them. As in ZooKeeper, text outside
+//! the sections is ignored. If a file is not PEM at all, the error says what it appears to be instead.
 //!
 //! # Invariants
 //!
-//! * Key stretching beyond [`crate::limits::TLS_KEY_ITERATIONS`] is refused before any of it is done.
-//! * An encrypted key without a password is refused, never asked for on a terminal.
-//! * Text around the sections is ignored, as in ZooKeeper.
-//! * A certificate that OpenSSL's marks keep from TLS is not trusted.
+//! * An iteration count above [`crate::limits::TLS_KEY_ITERATIONS`] is rejected before key derivation starts.
+//! * An encrypted key without a configured password is an error. OpenSSL never prompts for one on the
+//!   terminal.
+//! * A certificate whose OpenSSL trust settings exclude TLS is not trusted.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -21,22 +22,24 @@ use crate::config::Secret;
 use crate::limits::TLS_STORE_ENTRIES;
 use crate::types::der::{Der, OID, SEQUENCE};
 
-/// Longest line of Base64 that every reader takes.
+/// The longest line of Base64 that all PEM parsers accept.
 const LINE: usize = 64;
-/// Labels of certificates. The first is RFC 7468's, the second an old form of it, the third OpenSSL's with marks.
+/// The labels of certificate sections: the standard one from RFC 7468, a legacy variant, and OpenSSL's label
+/// for a certificate followed by trust settings.
 const LABELS: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", TRUSTED];
 const TRUSTED: &str = "TRUSTED CERTIFICATE";
-/// The purposes of TLS, as contents of their OIDs: server, client, any.
+/// The OIDs of the key usages that apply to TLS: `serverAuth`, `clientAuth` and `anyExtendedKeyUsage`.
 const PURPOSES: [&[u8]; 3] =
     [&[0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x2b, 6, 1, 5, 5, 7, 3, 2], &[0x55, 0x1d, 0x25, 0]];
-/// List of refused purposes among OpenSSL's marks.
+/// The tag of the list of rejected usages in OpenSSL's trust settings.
 const REJECTED: u8 = 0xa0;
 
-/// Reads a PEM text. Its certificates are the chain of its key and, without a key, trusted.
+/// Parses a PEM file. All of its certificates are returned as trusted. If it contains a private key, the
+/// first certificate is taken to be the key's, and the chain is built from the others.
 ///
 /// # Errors
 ///
-/// [`BadStore`]; an encrypted key needs the password.
+/// Returns an error if the file is malformed or too large, or if `password` does not decrypt its key.
 pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     let text = plain(bytes)?;
     let certificates = certificates(&text)?;
@@ -51,24 +54,27 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     Ok(Entries { keys: vec![KeyEntry { key, chain }], trusted: certificates })
 }
 
-/// The text in the form that every reader of PEM takes: one marker a line, nothing around it, short lines.
+/// Normalizes PEM text so that strict parsers accept it. In the result, each `BEGIN` and `END` marker is on
+/// its own line, lines have no surrounding whitespace, and Base64 is wrapped at 64 characters.
 ///
 /// # Errors
 ///
-/// There is no PEM in it; the error tells what there is instead.
+/// Returns an error if there is no PEM section. The error describes what the file contains instead.
 pub fn plain(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
     let lossy = Zeroizing::new(String::from_utf8_lossy(bytes).into_owned());
     if !lossy.contains("-----BEGIN ") {
         return Err(no_pem(bytes));
     }
-    // Never longer than this, so that no copy of a key is left behind by growing.
+    // Reserve an upper bound on the output size. A reallocation would leave a copy of the key in freed
+    // memory.
     let mut plain = Zeroizing::new(Vec::with_capacity(lossy.len() * 2 + 2));
     let marker = |line: &str| line.starts_with("-----");
     let mut in_headers = false;
-    // Lines end with LF, CR and LF, or CR alone.
+    // A line may end with LF, CRLF or CR.
     for line in lossy.split('\n').flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r')) {
         let line = line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
-        // The end of one file and the beginning of the next, put together without a line end.
+        // If two files were concatenated without a line break, an `END` and a `BEGIN` marker share a line.
+        // Split them.
         let (line, next) = match line.split_once("----------BEGIN ") {
             Some((end, begin)) if marker(line) => {
                 (format!("{end}-----"), Some(format!("-----BEGIN {begin}")))
@@ -82,7 +88,7 @@ pub fn plain(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
                 plain.extend_from_slice(part);
                 plain.push(b'\n');
             }
-            // An empty line ends the headers of an encrypted key, and has no other meaning.
+            // Empty lines are dropped, except for the one that terminates the headers of an encrypted key.
             if line.is_empty() && in_headers {
                 plain.push(b'\n');
             }
@@ -92,43 +98,46 @@ pub fn plain(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
     Ok(plain)
 }
 
-/// What bytes without a PEM section are.
+/// Returns an error that describes a file with no PEM section.
 fn no_pem(bytes: &[u8]) -> BadStore {
     match bytes {
         _ if bytes.starts_with(&jks::MAGIC) => {
-            BadStore::Unsupported("is a JKS store, not PEM", "name it .jks, or set the type key to JKS")
+            BadStore::Unsupported("is a JKS store, not PEM", "rename it to end in .jks, or set the store's type setting to JKS")
         }
+        // A DER sequence with a long-form length is how certificates and PKCS#12 stores begin.
         [SEQUENCE, 0x80..=0xff, ..] => BadStore::Unsupported(
             "is binary (DER or PKCS#12), not PEM",
-            "set the type key to PKCS12 for a store; convert a certificate: openssl x509 -inform DER -in FILE",
+            "if it is a PKCS#12 store, set the store's type setting to PKCS12; if it is a certificate, \
+             convert it with openssl x509 -inform DER -in FILE",
         ),
         _ => no_text(bytes).unwrap_or(BadStore::Malformed(
-            "has no line -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY-----",
+            "has no -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY----- line",
         )),
     }
 }
 
-/// Why there is no PEM of any kind in a file: it is empty, or every letter has two bytes.
+/// Returns an error if the file is empty or encoded as UTF-16. Either explains why no PEM section was found.
 pub fn no_text(bytes: &[u8]) -> Option<BadStore> {
     match bytes {
         _ if bytes.trim_ascii().is_empty() => Some(BadStore::Malformed("is empty")),
+        // UTF-16 starts with a byte-order mark, or with an ASCII character that is padded with a zero byte.
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] | [1..=0x7f, 0, ..] => {
             Some(BadStore::Unsupported(
-                "is UTF-16 text, which no reader of PEM takes",
-                "save it as plain text: iconv -f UTF-16 -t UTF-8 FILE",
+                "is encoded as UTF-16, which is not valid for PEM",
+                "convert it with iconv -f UTF-16 -t UTF-8 FILE",
             ))
         }
         _ => None,
     }
 }
 
-/// The certificates of a text that is [`plain`], DER.
+/// Returns the DER-encoded certificates in normalized PEM text.
 ///
 /// # Errors
 ///
-/// A section is broken, or there are too many.
+/// Returns an error if a section is malformed or there are too many certificates.
 fn certificates(text: &[u8]) -> Result<Vec<Vec<u8>>, BadStore> {
-    const BROKEN: BadStore = BadStore::Malformed("has a broken PEM section");
+    const BROKEN: BadStore = BadStore::Malformed("has a malformed PEM section");
     let text = std::str::from_utf8(text).map_err(|_| BROKEN)?;
     let mut found = Vec::new();
     for section in text.split("-----BEGIN ").skip(1) {
@@ -154,7 +163,11 @@ fn certificates(text: &[u8]) -> Result<Vec<Vec<u8>>, BadStore> {
     Ok(found)
 }
 
-/// The certificate in front of OpenSSL's marks, unless they keep it from TLS; `None` for what is neither.
+/// Parses a `TRUSTED CERTIFICATE` section, which is a certificate optionally followed by OpenSSL's trust
+/// settings.
+///
+/// Returns `None` if the section is malformed, and `Some(None)` if the settings do not allow the certificate
+/// to be used for TLS.
 fn marked(der: &[u8]) -> Option<Option<Vec<u8>>> {
     let mut parts = Der(der);
     let certificate = parts.expect(SEQUENCE).ok()?.whole.to_vec();
@@ -163,6 +176,8 @@ fn marked(der: &[u8]) -> Option<Option<Vec<u8>>> {
     let names_tls = |mut purposes: Der<'_>| {
         std::iter::from_fn(|| purposes.optional(OID)).any(|purpose| PURPOSES.contains(&purpose.value))
     };
+    // The settings have optional lists of trusted and rejected usages. If the first list is absent, all
+    // usages are trusted.
     let trusted = marks.optional(SEQUENCE).is_none_or(|list| names_tls(list.inside()));
     let rejected = marks.optional(REJECTED).is_some_and(|list| names_tls(list.inside()));
     Some((trusted && !rejected).then_some(certificate))
@@ -173,7 +188,8 @@ fn has_key(bytes: &[u8]) -> bool {
     bytes.windows(MARK.len()).any(|window| window == MARK)
 }
 
-/// The contents of encrypted keys, as far as they are Base64.
+/// Returns the decoded contents of all `ENCRYPTED PRIVATE KEY` sections, skipping those that are not valid
+/// Base64.
 fn sealed(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     const BEGIN: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----";
     let text = String::from_utf8_lossy(bytes).into_owned();
@@ -188,8 +204,10 @@ fn sealed(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     sections.into_iter()
 }
 
-/// The first private key, as PKCS#8.
+/// Returns the first private key in PKCS#8 format, decrypting it if necessary.
 fn key(bytes: &[u8], password: &Secret) -> Result<Zeroizing<Vec<u8>>, BadStore> {
+    // OpenSSL calls the callback only for an encrypted key, so a failure after that call is attributed to the
+    // password. Providing a callback also stops OpenSSL from prompting on the terminal.
     let mut asked = false;
     let opened = PKey::private_key_from_pem_callback(bytes, |buffer| {
         asked = true;
@@ -203,7 +221,7 @@ fn key(bytes: &[u8], password: &Secret) -> Result<Zeroizing<Vec<u8>>, BadStore> 
     let key = opened.map_err(|_| {
         if asked { BadStore::Password } else { BadStore::Malformed("has a private key that cannot be read") }
     })?;
-    let der = key.private_key_to_pkcs8().map_err(|_| BadStore::Malformed("has a key of an unknown kind"))?;
+    let der = key.private_key_to_pkcs8().map_err(|_| BadStore::Malformed("has a private key of an unknown type"))?;
     Ok(Zeroizing::new(der))
 }
 
@@ -285,7 +303,7 @@ mod tests {
             inside.extend(list);
             [vec![0x30, u8::try_from(inside.len()).unwrap()], inside].concat()
         };
-        // 1 is a TLS server, 4 is mail.
+        // Usage 1 is `serverAuth`, and usage 4 is `emailProtection`.
         for (marks, trusted) in [
             (Vec::new(), true),
             (marks(None, None), true),

@@ -1,13 +1,16 @@
-//! PKCS#12 stores, read by OpenSSL behind a look at what they would cost.
+//! Parses PKCS#12 stores with OpenSSL, after checking that key derivation will not take too long.
 //!
-//! Stores of `keytool` before Java 17 and of old `openssl` encrypt with RC2 and Triple DES: those need
-//! OpenSSL's "legacy" provider, which is loaded when a store asks for it. `keytool` and `openssl pkcs12 -nomac` also
-//! write stores without a MAC, which OpenSSL does not open with a password: they get one here, in memory.
+//! Stores written by `keytool` before Java 17, or by old versions of `openssl`, are encrypted with RC2 and
+//! Triple DES. These need OpenSSL's legacy provider, which is loaded on demand.
+//!
+//! `keytool` and `openssl pkcs12 -nomac` can also write stores without a MAC. OpenSSL refuses to open those
+//! with a password, so a MAC is added to an in-memory copy first.
 //!
 //! # Invariants
 //!
-//! * Key stretching beyond [`TLS_KEY_ITERATIONS`] is refused before any of it is done.
-//! * Elements deeper than [`TLS_DER_DEPTH`] are not looked at: OpenSSL would not either.
+//! * An iteration count above [`TLS_KEY_ITERATIONS`] is rejected before key derivation starts.
+//! * The search for iteration counts stops at a nesting depth of [`TLS_DER_DEPTH`], which is deeper than
+//!   OpenSSL reads.
 
 use std::sync::OnceLock;
 
@@ -25,17 +28,19 @@ use crate::config::Secret;
 use crate::limits::{TLS_DER_DEPTH, TLS_KEY_ITERATIONS, TLS_STORE_ENTRIES};
 use crate::types::der::{Der, Element, INTEGER, Malformed, OCTET_STRING, OID, SEQUENCE};
 
-/// Reads a PKCS#12 file. Certificates that do not belong to its key are trusted.
+/// Parses a PKCS#12 file. Certificates that are not part of the key's chain are returned as trusted.
 ///
 /// # Errors
 ///
-/// [`BadStore`]; what needs the legacy provider says so where that is missing.
+/// Returns an error if the password is wrong, if the file is malformed or too large, or if it needs the
+/// legacy provider and that is not available.
 pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     look(bytes)?;
+    // The password is passed to OpenSSL as a C string, which cannot contain a NUL.
     if password.reveal().contains('\0') {
         return Err(BadStore::Password);
     }
-    let no_store = |_| BadStore::Malformed("is no PKCS#12 file");
+    let no_store = |_| BadStore::Malformed("is not a PKCS#12 file");
     let sealed = with_mac(bytes, password).map_err(no_store)?;
     let store =
         Pkcs12::from_der(sealed.as_ref().map_or(bytes, |sealed| sealed.as_slice())).map_err(no_store)?;
@@ -43,24 +48,29 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
         Ok(parsed) => entries(parsed),
         Err(e) if is_password(&e) => Err(BadStore::Password),
         Err(_) if FIPS => Err(BadStore::Unsupported(
-            "is encrypted with old algorithms, which the FIPS build does not take",
-            "write the store anew with keytool of Java 17 or `openssl pkcs12 -export`",
+            "is encrypted with legacy algorithms, which the FIPS build does not support",
+            "recreate the store with keytool from Java 17 or later, or with `openssl pkcs12 -export`",
         )),
+        // Any other failure may be caused by a legacy cipher. The guard loads the legacy provider, and the
+        // next arm retries with it.
         Err(_) if !legacy() => Err(BadStore::Unsupported(
-            "is encrypted with old algorithms, and OpenSSL's legacy provider is not installed here",
-            "install it (the package with legacy.so), or write the store anew with keytool of Java 17 or `openssl pkcs12 -export`",
+            "is encrypted with legacy algorithms, and OpenSSL's legacy provider is not installed",
+            "install the package that contains legacy.so, or recreate the store with keytool from Java \
+             17 or later, or with `openssl pkcs12 -export`",
         )),
         Err(_) => match store.parse2(password.reveal()) {
             Ok(parsed) => entries(parsed),
             Err(e) if is_password(&e) => Err(BadStore::Password),
-            // Nothing but the contents could tell that the password is wrong.
+            // A MAC that was added above matches any password, so a wrong password shows up as a decryption
+            // failure.
             Err(_) if sealed.is_some() => Err(BadStore::Password),
             Err(_) => Err(BadStore::Malformed("is a PKCS#12 file that OpenSSL cannot open")),
         },
     }
 }
 
-/// A store that has no MAC with one for this password; `None` where it has one, or there is no password.
+/// Returns a copy of the store with a MAC for `password` appended. Returns `None` if the store already has a
+/// MAC or cannot be parsed, or if the password is empty.
 fn with_mac(bytes: &[u8], password: &Secret) -> Result<Option<Zeroizing<Vec<u8>>>, ErrorStack> {
     let parts = || -> Result<_, Malformed> {
         let mut store = Der(bytes).expect(SEQUENCE)?.inside();
@@ -78,13 +88,15 @@ fn with_mac(bytes: &[u8], password: &Secret) -> Result<Option<Zeroizing<Vec<u8>>
     let key = PKey::hmac(&mac_key(password)?)?;
     let mac = Signer::new(MessageDigest::sha256(), &key)?.sign_oneshot_to_vec(content)?;
     let inside = [version, safe, &MAC_DATA, &mac, &[OCTET_STRING, 0]].concat();
+    // 0x84 announces a length of four bytes.
     let mut store = Zeroizing::new(vec![SEQUENCE, 0x84]);
     store.extend(u32::try_from(inside.len()).unwrap_or(u32::MAX).to_be_bytes());
     store.extend(Zeroizing::new(inside).iter());
     Ok(Some(store))
 }
 
-/// `MacData` up to the MAC: HMAC with SHA-256; behind it come an empty salt and one round, which is left out.
+/// The DER encoding of a `MacData` structure for HMAC-SHA-256, up to the MAC value. The MAC and an empty salt
+/// follow it. The iteration count is omitted and defaults to 1.
 const MAC_DATA: [u8; 21] = [
     SEQUENCE,
     53,
@@ -109,8 +121,10 @@ const MAC_DATA: [u8; 21] = [
     32,
 ];
 
-/// The key of a MAC with an empty salt and one round (RFC 7292, appendix B.2): one hash over the purpose and the
-/// password in UTF-16 with a zero behind, both repeated to whole blocks.
+/// Derives the MAC key for an empty salt and one iteration (RFC 7292, appendix B.2).
+///
+/// With these parameters the key is a single hash. Its input is one block filled with the purpose byte,
+/// followed by the NUL-terminated UTF-16 password, repeated to fill whole blocks.
 fn mac_key(password: &Secret) -> Result<Zeroizing<Vec<u8>>, ErrorStack> {
     const BLOCK: usize = 64;
     const PURPOSE: u8 = 3;
@@ -123,12 +137,13 @@ fn mac_key(password: &Secret) -> Result<Zeroizing<Vec<u8>>, ErrorStack> {
     Ok(Zeroizing::new(hash(MessageDigest::sha256(), &input)?.to_vec()))
 }
 
-/// Does OpenSSL blame the password?
+/// Returns whether OpenSSL failed to verify the MAC, which indicates a wrong password.
 fn is_password(errors: &openssl::error::ErrorStack) -> bool {
     errors.errors().iter().any(|e| e.reason().is_some_and(|r| r.contains("mac verify failure")))
 }
 
-/// Loads the legacy provider once, for good; is it there?
+/// Loads OpenSSL's legacy provider on the first call, and returns whether it is available. It stays loaded
+/// until the process exits.
 fn legacy() -> bool {
     static LEGACY: OnceLock<Option<Provider>> = OnceLock::new();
     LEGACY.get_or_init(|| Provider::try_load(None, "legacy", true).ok()).is_some()
@@ -155,7 +170,8 @@ fn entries(parsed: ParsedPkcs12_2) -> Result<Entries, BadStore> {
     Ok(found)
 }
 
-/// Removes the key's own certificates once: what stands there again was put there to be trusted.
+/// Removes one occurrence of each certificate in `chain` from `others`. A second occurrence is kept, because
+/// it was added to the store as a trusted certificate.
 fn take_off(others: &mut Vec<Vec<u8>>, chain: &[Vec<u8>]) {
     for der in chain {
         if let Some(at) = others.iter().position(|other| other == der) {
@@ -164,31 +180,35 @@ fn take_off(others: &mut Vec<Vec<u8>>, chain: &[Vec<u8>]) {
     }
 }
 
-/// Looks at the structure without decrypting anything: it must be one sequence, and every salt that
-/// is followed by a number of rounds must ask for a bearable number.
+/// Checks the structure of a store without decrypting anything. The store must be a single `SEQUENCE` that
+/// starts with a version, and all of its iteration counts must be within the limit.
 ///
 /// # Errors
 ///
-/// [`BadStore::TooLarge`] for unbearable numbers, [`BadStore::Malformed`] for what is no PKCS#12 at all.
+/// Returns [`BadStore::TooLarge`] if an iteration count is too high, and [`BadStore::Malformed`] if the file
+/// is not PKCS#12.
 pub fn look(bytes: &[u8]) -> Result<(), BadStore> {
     let mut outer = Der(bytes);
-    let store = outer.expect(SEQUENCE).map_err(|_| BadStore::Malformed("is no PKCS#12 file"))?;
+    let store = outer.expect(SEQUENCE).map_err(|_| BadStore::Malformed("is not a PKCS#12 file"))?;
     if !outer.is_empty() || store.inside().expect(INTEGER).is_err() {
-        return Err(BadStore::Malformed("is no PKCS#12 file"));
+        return Err(BadStore::Malformed("is not a PKCS#12 file"));
     }
     walk(store.inside(), TLS_DER_DEPTH)
 }
 
-/// Does opening these elements take a bearable number of rounds?
+/// Checks that all iteration counts in the DER-encoded `bytes` are within the limit.
 ///
 /// # Errors
 ///
-/// [`BadStore::TooLarge`] if not.
+/// Returns [`BadStore::TooLarge`] if a count is too high.
 pub(super) fn bearable(bytes: &[u8]) -> Result<(), BadStore> {
     walk(Der(bytes), TLS_DER_DEPTH)
 }
 
+/// Searches `elements` for excessive iteration counts, descending at most `depth` levels.
 fn walk(mut elements: Der<'_>, depth: usize) -> Result<(), BadStore> {
+    // In the parameters for both key derivation and the MAC, the iteration count is an `INTEGER` that
+    // directly follows the salt, which is an `OCTET STRING`.
     let mut salt = false;
     while let Ok(element) = elements.element() {
         if salt && element.tag == INTEGER && rounds(&element) > TLS_KEY_ITERATIONS {
@@ -203,7 +223,8 @@ fn walk(mut elements: Der<'_>, depth: usize) -> Result<(), BadStore> {
     Ok(())
 }
 
-/// Does an octet string wrap further elements, as PKCS#12 does?
+/// Returns whether the element is an `OCTET STRING` that contains a DER `SEQUENCE`. PKCS#12 nests its
+/// structures this way.
 fn holds_der(element: &Element<'_>) -> bool {
     element.tag == OCTET_STRING && element.inside().expect(SEQUENCE).is_ok()
 }
@@ -256,9 +277,10 @@ mod tests {
     fn long_stretching_is_refused_before_it_is_done() {
         let (mut file, _) = store("pw");
         let mac = file.len() - 2;
-        assert_eq!(file[mac..], [8, 0], "the rounds of the MAC are the last number");
+        assert_eq!(file[mac..], [8, 0], "the file ends with the iteration count of the MAC");
         assert_eq!(look(&file), Ok(()));
-        // Four bytes of rounds: the lengths around them grow by two.
+        // Replace the two-byte iteration count with a four-byte one, and increase the enclosing lengths by
+        // two.
         file.truncate(mac - 2);
         file.extend([2, 4, 0x7f, 0xff, 0xff, 0xff]);
         let grow = |file: &mut Vec<u8>, at: usize, by: u8| file[at] += by;
